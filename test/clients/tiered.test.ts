@@ -143,6 +143,13 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
       const { partitions } = (await answer.json()) as { partitions: { segments: { place: string }[] }[] }
       const places = partitions[0]?.segments.map(({ place }) => place).join(' ') ?? ''
       assert.match(places, /^(store ){6,}both disk$/)
+      const wanted = { disk: 1, both: 1, store: places.split(' ').length - 2 }
+      await eventually(30_000, 'the metrics to say the same', async () => {
+        const page = await (await fetch(`http://127.0.0.1:${tidelog.httpPort}/metrics`)).text()
+        return Object.entries(wanted).every(([place, count]) =>
+          page.includes(`tidelog_topic_segments{topic="${topic}",place="${place}"} ${count}\n`),
+        )
+      })
     })
 
     it('is read by the text protocol', async () => {

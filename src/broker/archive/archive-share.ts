@@ -1,5 +1,7 @@
 /** How much of a partition is in the store, and how much waits to get there. */
 import { archivedBytes, archivedEnd, isArchived, type Partition } from '../../chain/segment.ts'
+import { placeOf } from '../segment-place.ts'
+import type { SegmentPlace } from '../storage.ts'
 
 export interface ArchiveShare {
   readonly archivedBytes: number
@@ -29,4 +31,16 @@ export function archiveShareOf(record: Partition): ArchiveShare {
   const share = { archivedBytes: storedBytes, waitingBytes, waitingSinceMs }
   known.set(record, share)
   return share
+}
+
+const knownPlaces = new WeakMap<Partition, Readonly<Record<SegmentPlace, number>>>()
+
+/** How many of its segments lie where. */
+export function placesOf(record: Partition): Readonly<Record<SegmentPlace, number>> {
+  const before = knownPlaces.get(record)
+  if (before !== undefined) return before
+  const places = { disk: 0, both: 0, store: 0 }
+  for (const segment of record.chain) if (segment.state !== 'deleting') places[placeOf(segment)]++
+  knownPlaces.set(record, places)
+  return places
 }

@@ -1,5 +1,6 @@
 /** Metrics of the object store: what is asked of it, what is in it, what waits. Without a store they have no series. */
 import type { Archive } from '../../broker/archive/archive.ts'
+import { placesOf } from '../../broker/archive/archive-share.ts'
 import type { StoreUse } from '../../broker/archive/store-meter.ts'
 import { dollarsOfRoom } from '../../broker/store-prices.ts'
 import type { Metric, Sample } from './metric.ts'
@@ -106,6 +107,23 @@ export const storeMetrics: readonly Metric[] = [
             labels: { topic: name },
             value: partitions.reduce((sum, partition) => sum + archive.shareOf(partition).archivedBytes, 0),
           })),
+  },
+  {
+    name: 'tidelog_topic_segments',
+    type: 'gauge',
+    help: 'Segments of a topic by where they lie: on disks alone (disk), in the object store alone (store), or both.',
+    labels: ['topic', 'place'],
+    tell: ({ archive, topics }) =>
+      archive === null
+        ? []
+        : topics.flatMap(({ name: topic, partitions }) => {
+            const { metadata } = archive.parts.node()
+            const all = partitions.flatMap(partition => metadata.partition(partition) ?? []).map(placesOf)
+            return (['disk', 'both', 'store'] as const).map(place => ({
+              labels: { topic, place },
+              value: all.reduce((sum, places) => sum + places[place], 0),
+            }))
+          }),
   },
   {
     name: 'tidelog_store_condemned',
