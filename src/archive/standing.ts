@@ -76,6 +76,7 @@ export interface Stopped {
   /** For people, with what to do. */
   readonly why: string
   readonly isOlder?: boolean
+  readonly isEmptied?: boolean
 }
 
 /** For a directory that is an older copy of itself, as a backup is. */
@@ -85,6 +86,12 @@ export const olderDirectory: Stopped = {
   why: 'the object store has a later state of this cluster than the data directory, which is an older copy of itself; start with the newer directory, or go on from this one with --accept-data-loss',
 }
 
+const emptiedStore: Stopped = {
+  kind: 'stopped',
+  isEmptied: true,
+  why: 'the object store has nothing of this cluster, although topics have records there: it is another bucket or prefix, or was emptied; correct --store, or go on without what only it had with --accept-data-loss',
+}
+
 export function standingOf(found: Found, own: Own): Standing {
   const era = newestEra(found)
   if (era > own.era) {
@@ -92,11 +99,7 @@ export function standingOf(found: Found, own: Own): Standing {
     return isOwn ? { kind: 'claimed', era } : stopped(`${restoredElsewhere(era, own.era)}; ${advice}`)
   }
   if (own.isOlder || (own.isFirst && found.copies.some(copy => isLater(copy, own)))) return olderDirectory
-  if (found.copies.length === 0 && own.hasObjects && own.applied !== null) {
-    return stopped(
-      'the object store has nothing of this cluster, although topics have records there: it is another bucket or prefix, or was emptied; correct --store',
-    )
-  }
+  if (found.copies.length === 0 && own.hasObjects && own.applied !== null) return emptiedStore
   return { kind: 'sound' }
 }
 

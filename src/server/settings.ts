@@ -226,7 +226,7 @@ export const optionTable = [
     name: 'accept-data-loss',
     value: null,
     default: 'false',
-    help: 'after corruption was reported: go on without the records that are lost',
+    help: 'after corruption, or an emptied object store, was reported: go on without the records that are lost',
   },
   {
     name: 'store',

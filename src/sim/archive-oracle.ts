@@ -19,7 +19,17 @@ const quietLooks = 50
 /** Three that stay, and one that has just been put. */
 const copiesMax = 4
 
+export interface NamedObject {
+  readonly key: string
+  readonly partition: string
+  readonly records: readonly [number, number]
+  /** Its records have a copy there. */
+  readonly isOnDisk: boolean
+}
+
 export class ArchiveOracle {
+  /** What a restore elsewhere began with, while the node goes on: A1 holds for that, too. */
+  heir: Metadata | null = null
   readonly #world: World
   /** By segment. */
   readonly #covered = new Map<number, number>()
@@ -59,6 +69,7 @@ export class ArchiveOracle {
     const newest = this.newestCopy()
     this.#checkNamed(metadata, 'a record')
     if (newest !== null) this.#checkNamed(newest, 'the newest copy of the metadata')
+    if (this.heir !== null) this.#checkNamed(this.heir, 'who restored the cluster')
     for (const { segment, name } of segmentsOf(metadata)) {
       const covered = archivedEnd(segment)
       if (covered < (this.#covered.get(segment.id) ?? 0))
@@ -122,15 +133,19 @@ export class ArchiveOracle {
     return `${metadata.condemned.size} condemned objects, ${orphans.length} that nobody names (${orphans[0]}), ${copies.length} copies of the metadata`
   }
 
-  /** Objects whose records are on no disk. */
-  released(): { readonly key: string; readonly partition: string; readonly records: readonly [number, number] }[] {
+  /** Those that the running node names. */
+  objects(): NamedObject[] {
     const metadata = this.#world.process?.node.metadata()
     this.newestCopy()
-    return (metadata === undefined ? [] : segmentsOf(metadata, this.#clusterId))
-      .filter(({ segment }) => segment.replicas.length === 0)
-      .flatMap(({ segment, partition, keys }) =>
-        segment.archive.map(({ base, end }, i) => ({ key: keys[i] ?? '', partition, records: [base, end] as const })),
-      )
+    return (metadata === undefined ? [] : segmentsOf(metadata, this.#clusterId)).flatMap(
+      ({ segment: { archive, replicas }, partition, keys }) =>
+        archive.map(({ base, end }, i) => ({
+          key: keys[i] ?? '',
+          partition,
+          records: [base, end] as const,
+          isOnDisk: replicas.length > 0,
+        })),
+    )
   }
 
   newestCopy(): Metadata | null {

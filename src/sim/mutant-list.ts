@@ -459,6 +459,24 @@ export const mutants: readonly Mutant[] = [
     bug: edit('archive/restoring.ts', 'return !isContested(', 'return era > 0 || !isContested('),
   },
   {
+    name: 'files go without a look whether their objects are still there',
+    scenario: 'emptied-store',
+    seedsMax: 60,
+    bug: edit('broker/archive/releaser.ts', 'if (!(await this.#areThere({ topicId, index }, archive))) continue', ''),
+  },
+  {
+    name: 'an empty bucket passes for a new one',
+    scenario: 'emptied-store',
+    seedsMax: 20,
+    bug: edit('archive/standing.ts', 'own.hasObjects && own.applied !== null', 'false'),
+  },
+  {
+    name: 'a node goes on beside a later era',
+    scenario: 'old-node',
+    seedsMax: 20,
+    bug: edit('archive/standing.ts', 'if (era > own.era) {', 'if (false) {'),
+  },
+  {
     name: 'a record counts as replaced by itself',
     scenario: 'compaction',
     seedsMax: 10,

@@ -12,7 +12,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrors } from '../../src/wire/kafka-errors.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { root } from '../support/source.ts'
-import { clientOf, quick, readAs, send, sendByTurns, whenStored, whyNotReady } from '../support/stored.ts'
+import { clientOf, quick, readAs, send, sendByTurns, whenReady, whenStored, whyNotReady } from '../support/stored.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -155,6 +155,19 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
     assert.deepEqual(await fetchAt(tidelog, 2), [kafkaErrors.CORRUPT_MESSAGE, false])
     await tidelog.stop()
     assert.deepEqual(objects(), [])
+  })
+
+  it('are given up with --accept-data-loss: an emptied store gets what the disk has, and is used again', async () => {
+    await using tidelog = await Tidelog.start({ ...options, flags: ['--store', store, '--accept-data-loss'] })
+    await tidelog.logs(/the object store was emptied: what disks have is copied there anew/)
+    await tidelog.logs(/offsets 4 to 4 of clicks-0 were damaged in the object store; a copy took their place/)
+    await whenReady(tidelog)
+    await whenStored(store, { clicks: segments + 2 })
+    await tidelog.stop()
+    await using next = await Tidelog.start(options)
+    await whenReady(next)
+    assert.deepEqual(await fetchAt(next, 4), good)
+    assert.deepEqual(await fetchAt(next, 2), [kafkaErrors.CORRUPT_MESSAGE, false])
   })
 })
 

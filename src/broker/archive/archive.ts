@@ -78,8 +78,10 @@ export class Archive {
       older: options.older,
       saveMetadata: options.saveMetadata,
       store: this.#meter.storeFor('metadata'),
+      onEmptied: () => scrubber.suspectAllOnDisks(),
     }
     this.copies = new MetadataCopies(copied)
+    const scrubber: Scrubber = new Scrubber(this.parts, this.copies)
     this.reader = new ArchiveReader({
       store: this.parts.storeFor('read'),
       clock,
@@ -94,11 +96,11 @@ export class Archive {
         isOpen: () => this.copies.isOpen,
         onStored: (key, part) => this.reader.noteObject(key, [part]),
       }),
-      new Releaser(this.parts, this.copies),
+      new Releaser(this.parts, this.copies, named => scrubber.suspect(named)),
       new Leaver(this.parts),
       new Cleaner(this.parts, this.copies),
       this.sweeper,
-      new Scrubber(this.parts, this.copies),
+      scrubber,
     ]
   }
 

@@ -7,8 +7,9 @@ import { type ObjectPart, rangeOf } from '../../archive/object-format.ts'
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import type { ArchivedRange } from '../../chain/segment.ts'
 import { toProducers } from '../../log/producer-table.ts'
+import type { NamedObject } from './named-object.ts'
 import type { ObjectPuts } from './object-puts.ts'
 import { type ArchiveParts, decided } from './parts.ts'
 
@@ -19,7 +20,7 @@ class Unwanted extends Error {}
 export async function mend(
   parts: ArchiveParts,
   puts: ObjectPuts,
-  { partition, range }: { readonly partition: PartitionId; readonly range: ArchivedRange },
+  { partition, range }: NamedObject,
   before: ObjectPart | null,
 ): Promise<boolean> {
   const record = () => parts.node().metadata.partition(partition)

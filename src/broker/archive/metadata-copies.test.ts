@@ -46,6 +46,7 @@ class Life {
       settings: archiveSettings,
       node,
       saveMetadata: async () => {},
+      onEmptied: () => {},
       older: {
         isKnown: this.isOlder,
         note: () => {
@@ -249,6 +250,7 @@ describe('copies of the metadata', () => {
     stored.cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
     await second.run(20_000)
     assert.match(second.copies.problem ?? '', /another bucket or prefix, or was emptied/)
+    assert.equal(stored.store.objects.size, 0, 'and so does the next start')
   })
 
   it('are left to the leader; who follows does nothing in the store before one is there, as his may be another place', async () => {

@@ -51,6 +51,8 @@ export interface MetadataCopiesParts
   /** Into the file of the data directory. */
   readonly saveMetadata: () => Promise<void>
   readonly older: OlderDirectory
+  /** The store has lost everything, and somebody has accepted that. */
+  readonly onEmptied: () => void
 }
 
 /** The data directory may be an older copy of itself. */
@@ -59,7 +61,7 @@ interface OlderDirectory {
   readonly isKnown: boolean
   /** Remembers it for the next lives. */
   readonly note: () => void
-  /** This life is to go on from there all the same. */
+  /** This life is to go on from there all the same, and with a store that was emptied. */
   readonly isAccepted: boolean
 }
 
@@ -124,12 +126,15 @@ export class MetadataCopies implements MetadataCopiesView {
     return this.#problem
   }
 
-  /** A copy in the store has all of the segment archived. Who does not lead reads it when asked, and says so later. */
+  /** A copy in the store has all of the segment archived, in the objects that it has now. Who does not lead reads it when asked, and says so later. */
   saysArchived({ topicId, index }: PartitionId, id: SegmentId): boolean {
     this.#isAsked = true
     const partition = this.#isOpen ? this.#stored?.topics.get(topicId)?.partitions[index] : undefined
     const segment = partition?.chain.find(one => one.id === id)
-    return segment !== undefined && isArchived(segment)
+    if (segment === undefined || !isArchived(segment)) return false
+    const { chain = [] } = this.#parts.node().metadata.partition({ topicId, index }) ?? {}
+    const { archive = [] } = chain.find(one => one.id === id) ?? {}
+    return archive.every(({ object }, i) => object === segment.archive[i]?.object)
   }
 
   /**
@@ -247,7 +252,10 @@ export class MetadataCopies implements MetadataCopiesView {
     const found = await this.#list()
     // What was there before has to be there still; only the very first copy finds nothing.
     const isFirst = this.#stored === null
-    this.#judge(isFirst ? found : { ...found, copies: found.copies.filter(one => one.key !== key) })
+    const others = found.copies.filter(one => one.key !== key)
+    this.#judge(isFirst ? found : { ...found, copies: others })
+    // By that copy the next start would take an emptied store for its own.
+    if (this.#isStopped && others.length === 0) await this.#parts.store.remove([key])
     if (this.#isOver) return
     if (!found.copies.some(one => one.key === key)) {
       throw new TidelogError('STORE_UNFIT', 'the object store does not list what was put there before')
@@ -274,6 +282,8 @@ export class MetadataCopies implements MetadataCopiesView {
     const { node, storeUrl } = this.#parts
     const found = await this.#list()
     let standing = this.#standing(found)
+    if (standing.kind === 'stopped' && standing.isEmptied === true && this.#parts.older.isAccepted)
+      standing = this.#acceptEmptied()
     if (standing.kind === 'sound' && (await this.#isOfAnotherLife(found))) standing = olderDirectory
     if (standing.kind === 'stopped' && standing.isOlder === true && this.#mayAccept(found))
       standing = await this.#claim()
@@ -307,6 +317,13 @@ export class MetadataCopies implements MetadataCopiesView {
     const { nodeId, incarnation } = node().peer
     const isNamed = copies.some(copy => copy.nodeId === nodeId && copy.incarnation >= incarnation)
     return older.isAccepted && !older.isKnown && !this.#hasPut && !isNamed
+  }
+
+  #acceptEmptied(): Standing {
+    const what = 'the object store was emptied: what disks have is copied there anew, and what only it had is lost'
+    this.#parts.report({ event: 'archive problem', what })
+    this.#parts.onEmptied()
+    return { kind: 'sound' }
   }
 
   async #claim(): Promise<Standing> {

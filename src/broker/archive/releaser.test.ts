@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { parsePartitionKey } from '../../archive/keys.ts'
 import { isArchived, isReleased, type Segment } from '../../chain/segment.ts'
 import { sleep } from '../../io/clock.ts'
 import type { MemoryDisk } from '../../sim/disk.ts'
@@ -12,6 +13,7 @@ import { Releaser } from './releaser.ts'
 import { Uploader } from './uploader.ts'
 
 const released = (chain: readonly Segment[]) => chain.filter(isReleased).length
+const noSuspect = () => assert.fail('all objects are there')
 const segmentFiles = ({ files }: MemoryDisk) => files.walk('topics').filter(path => path.endsWith('.log'))
 
 async function writeSegments(node: ArchivedNode, segments: number): Promise<void> {
@@ -39,7 +41,7 @@ async function startQuiet(options: ArchivedNodeOptions, disk?: MemoryDisk) {
       await sealed()
       await new Uploader(parts, { isOpen: () => true }).look()
     },
-    release: (isInCopy: boolean) => new Releaser(parts, { saysArchived: () => isInCopy }).look(),
+    release: (isInCopy: boolean) => new Releaser(parts, { saysArchived: () => isInCopy }, noSuspect).look(),
     /** Something is done to the node as soon as the first segment was released. */
     async releaseWhile(change: () => Promise<void>) {
       let isDone = false
@@ -49,7 +51,7 @@ async function startQuiet(options: ArchivedNodeOptions, disk?: MemoryDisk) {
         isDone = true
         return outcome
       }
-      await new Releaser({ ...parts, propose }, { saysArchived: () => true }).look()
+      await new Releaser({ ...parts, propose }, { saysArchived: () => true }, noSuspect).look()
     },
   }
 }
@@ -84,6 +86,24 @@ describe('local retention', () => {
     assert.equal(released(node.chain()), 0)
     await release(true)
     assert.equal(released(node.chain()), 2)
+  })
+
+  it('keeps the files of a segment whose object has gone since it was put, until the store has it anew', async () => {
+    const store = new MemoryStore()
+    await using node = await startArchived(store, undefined, { set: { 'tidelog.store.scrub.days': '0' } })
+    await writeSegments(node, 4)
+    const before = await node.readAll()
+    await node.until(chain => chain.filter(isArchived).length === 4)
+    store.objects.delete([...store.objects.keys()].find(key => parsePartitionKey(key)?.base === 3) as string)
+    await node.configure({ 'remote.storage.enable': 'true', ...topic })
+    await node.until(chain => released(chain) === 3)
+    assert.deepEqual(node.problems, ['offsets 3 to 5 of t-0 were damaged in the object store; a copy took their place'])
+    const newest = [...store.objects.keys()]
+      .filter(key => key.includes('/m/'))
+      .sort()
+      .at(-1) as string
+    assert.ok(store.objects.get(newest)?.includes(node.chain()[1]?.archive[0]?.object ?? 'none'), 'a restore finds it')
+    assert.ok((await node.readAll()).equals(before))
   })
 
   it('keeps as many bytes as the topic says', async () => {

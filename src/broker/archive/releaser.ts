@@ -1,7 +1,7 @@
 /**
  * Local retention: takes old segments from the disks that the store has. The order is what keeps the last copy: the store has the segment
- * whole and was read back (`uploader.ts`), a copy of the metadata in the store says so, the record says that no node has to keep it, and
- * only then do the files go.
+ * whole and was read back (`uploader.ts`), a copy of the metadata in the store says so, its objects are still there, the record says that no
+ * node has to keep it, and only then do the files go. Days may lie between the first two and the rest, in which a bucket is emptied or expires things.
  *
  * The newest sealed segment stays: its seal file has the producers with which the open one begins.
  */
@@ -12,21 +12,39 @@ import {
   type Partition as PartitionRecord,
   type Segment,
 } from '../../chain/segment.ts'
+import { isStoreError } from '../../io/object-store.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import type { SegmentFacts, Topic } from '../storage.ts'
+import { directoryOf, isOfObject, type NamedObject } from './named-object.ts'
 import { type ArchiveParts, type ArchiveTask, decided, isAsBefore, type MetadataCopiesView } from './parts.ts'
 
 export class Releaser implements ArchiveTask {
   readonly name = 'local retention'
   readonly #parts: ArchiveParts
   readonly #copies: Pick<MetadataCopiesView, 'saysArchived'>
+  readonly #onSuspect: (named: NamedObject) => void
 
-  constructor(parts: ArchiveParts, copies: Pick<MetadataCopiesView, 'saysArchived'>) {
+  /** `onSuspect`: an object seems to be gone or damaged; the files that could take its place stay. */
+  constructor(
+    parts: ArchiveParts,
+    copies: Pick<MetadataCopiesView, 'saysArchived'>,
+    onSuspect: (named: NamedObject) => void,
+  ) {
     this.#parts = parts
     this.#copies = copies
+    this.#onSuspect = onSuspect
   }
 
   async look(): Promise<void> {
+    try {
+      await this.#releaseAll()
+    } catch (error) {
+      // A store that is away is told of elsewhere, and waited for.
+      if (!isStoreError(error)) throw error
+    }
+  }
+
+  async #releaseAll(): Promise<void> {
     const { topics, node } = this.#parts
     for (const topic of topics()) {
       if (!hasLocalRetention(topic)) continue
@@ -57,12 +75,26 @@ export class Releaser implements ArchiveTask {
   /** Whatever changes the partition or the topic's configs meanwhile ends it: the next look decides anew. */
   async #release(topic: Topic, { topicId, index }: PartitionId, segments: readonly Segment[]): Promise<void> {
     const { node } = this.#parts
-    for (const { id: segment } of segments) {
+    for (const { id: segment, archive } of segments) {
+      if (!(await this.#areThere({ topicId, index }, archive))) continue
       const version = node().metadata.partition({ topicId, index })?.version
       if (version === undefined || !isAsBefore(this.#parts, topic)) return
       const command = { do: 'releaseCopies', topicId, partition: index, version, segment } as const
       if ((await decided(this.#parts, command))?.ok !== true) return
     }
+  }
+
+  async #areThere(partition: PartitionId, archive: Segment['archive']): Promise<boolean> {
+    for (const range of archive) {
+      try {
+        await directoryOf(this.#parts, { partition, range })
+      } catch (error) {
+        if (!isOfObject(error)) throw error
+        this.#onSuspect({ partition, range })
+        return false
+      }
+    }
+    return true
   }
 }
 

@@ -13,6 +13,7 @@ import { MemoryStore, startArchived } from './archive.test-kit.ts'
 import { Scrubber } from './scrub.ts'
 
 const dayMs = 86_400_000
+const open = { isOpen: true, lookAgain: async () => true }
 
 describe('the scrubber', () => {
   it('reads everything once in its time, says what is damaged or gone, and mends it while a copy is left', async () => {
@@ -28,7 +29,7 @@ describe('the scrubber', () => {
     let nowMs = 0
     const clock = { ...machineClock, nowMs: () => nowMs }
     const settings = { ...archive.parts.settings, scrubMs: 4 * dayMs }
-    const copies = { isOpen: true, scrubbed: null }
+    const copies = { ...open, scrubbed: null }
     const scrubber = new Scrubber({ ...archive.parts, clock, settings }, copies)
     const day = async () => {
       await scrubber.look()
@@ -93,7 +94,7 @@ describe('the scrubber', () => {
       await using node = await startArchived(store, disk, options)
       const { parts } = node.engine.archive ?? assert.fail('there is an archive')
       const settings = { ...parts.settings, scrubMs: 1 }
-      const scrubber = new Scrubber({ ...parts, settings }, { isOpen: true, scrubbed: { next: 0, atMs: 1 } })
+      const scrubber = new Scrubber({ ...parts, settings }, { ...open, scrubbed: { next: 0, atMs: 1 } })
       await scrubber.look()
       assert.match(node.problems.join(), /no copy is left to mend them with/)
       assert.deepEqual(node.chain()[0]?.archive[0], before)
@@ -122,7 +123,7 @@ describe('the scrubber', () => {
     const settings = { ...parts.settings, scrubMs: 120_000, taskIntervalMs: 30_000 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const copies = { isOpen: true, scrubbed: { next: 10, atMs: nowMs } }
+    const copies = { ...open, scrubbed: { next: 10, atMs: nowMs } }
     const scrubber = new Scrubber({ ...parts, clock, settings, report }, copies)
     for (let look = 0; look < 4; look++) {
       nowMs += 30_000
@@ -156,7 +157,7 @@ describe('the scrubber', () => {
       if (request === 'get' && parsePartitionKey(key) !== null) read.push(key)
     }
     const settings = { ...parts.settings, scrubMs: 4 * dayMs }
-    const copies = { isOpen: true, scrubbed: { next: 2, atMs: 0 } }
+    const copies = { ...open, scrubbed: { next: 2, atMs: 0 } }
     for (let day = 1; day <= 4; day++) {
       // A life for each day.
       const clock = { ...machineClock, nowMs: () => day * dayMs }
@@ -199,7 +200,7 @@ describe('the scrubber', () => {
     const settings = { ...parts.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const scrubber = new Scrubber({ ...parts, settings, report }, { isOpen: true, scrubbed: { next: 0, atMs: 1 } })
+    const scrubber = new Scrubber({ ...parts, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
     await scrubber.look()
     assert.deepEqual(told, ['offsets 0 to 0 of t-0 were damaged in the object store; a copy took their place'])
     assert.match(range()?.object ?? '', /^p1-\d+-1\d{12}$/)

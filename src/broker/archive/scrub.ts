@@ -1,18 +1,18 @@
 /**
  * Reads and checks everything in the store once in `tidelog.store.scrub.days`, so that damage is found, and mended, while a copy is left: one
  * object after the other, evenly over the days, by Raft's leader. Copies of the metadata say how far it has come, so that the next life goes on there.
+ *
+ * What others have found suspect does not wait for its turn.
  */
 import { type ArchivedPart, archivedPart, isSoundBlock, type PlacedBlock } from '../../archive/archived-part.ts'
-import { loadDirectory } from '../../archive/directory.ts'
-import { partitionObjectKey } from '../../archive/keys.ts'
 import type { ObjectPart } from '../../archive/object-format.ts'
-import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
-import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import type { ArchivedRange } from '../../chain/segment.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { mend } from './mend.ts'
 import type { MetadataCopies } from './metadata-copies.ts'
+import { directoryOf, isOfObject, type NamedObject } from './named-object.ts'
 import { ObjectPuts } from './object-puts.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
 
@@ -21,17 +21,12 @@ const readsMax = 2
 /** Of one look: then it is asked again whether this is still wanted, and told where a round will not be done in its time. */
 const lookMsMax = 600_000
 
-interface Named {
-  readonly partition: PartitionId
-  readonly range: ArchivedRange
-}
-
 interface Damaged {
   readonly from: Offset
   readonly to: Offset
 }
 
-export type ScrubbedCopies = Pick<MetadataCopies, 'isOpen' | 'scrubbed'>
+export type ScrubbedCopies = Pick<MetadataCopies, 'isOpen' | 'scrubbed' | 'lookAgain'>
 
 export class Scrubber implements ArchiveTask {
   readonly name = 'checking what is in the object store'
@@ -42,6 +37,8 @@ export class Scrubber implements ArchiveTask {
   /** Of the object at hand, where it could be read. */
   #directory: ObjectPart | null = null
   #isLate = false
+  /** By object: never more than the metadata name. */
+  readonly #suspects = new Map<string, NamedObject>()
 
   constructor(parts: ArchiveParts, copies: ScrubbedCopies) {
     this.#parts = parts
@@ -49,8 +46,35 @@ export class Scrubber implements ArchiveTask {
     this.#puts = new ObjectPuts(parts, 'scrub')
   }
 
-  /** Checks all that is due. */
+  /** It is checked at the next look, where this node leads. */
+  suspect(named: NamedObject): void {
+    this.#suspects.set(named.range.object, named)
+  }
+
+  /** All objects that can be put anew. */
+  suspectAllOnDisks(): void {
+    const { metadata } = this.#parts.node()
+    for (const partition of metadata.allPartitions()) {
+      for (const { archive, replicas } of metadata.partition(partition)?.chain ?? []) {
+        if (replicas.length > 0) for (const range of archive) this.suspect({ partition, range })
+      }
+    }
+  }
+
   async look(): Promise<void> {
+    await this.#checkSuspects()
+    await this.#checkDue()
+  }
+
+  async #checkSuspects(): Promise<void> {
+    if (!this.#parts.node().isLeader) this.#suspects.clear()
+    for (const [object, named] of this.#suspects) {
+      if (!this.#copies.isOpen || (this.#isNamed(named) && !(await this.#check(named)))) return
+      this.#suspects.delete(object)
+    }
+  }
+
+  async #checkDue(): Promise<void> {
     const { settings, clock, random } = this.#parts
     const copies = this.#copies
     const count = this.#isWanted ? this.#count() : 0
@@ -97,8 +121,8 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** So many, from that place on; behind the last one comes the first. */
-  #from(place: number, count: number): Named[] {
-    const found: Named[] = []
+  #from(place: number, count: number): NamedObject[] {
+    const found: NamedObject[] = []
     for (const from of count > 0 ? [place, 0] : []) {
       let before = 0
       for (const { id: topicId, partitions } of this.#parts.node().metadata.topics.values()) {
@@ -116,8 +140,8 @@ export class Scrubber implements ArchiveTask {
     return found
   }
 
-  /** False where the store did not answer. */
-  async #check(named: Named): Promise<boolean> {
+  /** False where the store did not answer, or is not this cluster's. */
+  async #check(named: NamedObject): Promise<boolean> {
     let damaged: readonly Damaged[] = []
     this.#directory = null
     for (let reads = 0; reads < readsMax; reads++) {
@@ -125,17 +149,20 @@ export class Scrubber implements ArchiveTask {
         damaged = await this.#read(named)
       } catch (error) {
         // A store that is away is told of elsewhere; this object's turn comes again.
-        if (!(error instanceof TidelogError) || !isOfObject(error)) return this.#passOver(error)
+        if (!isOfObject(error)) return this.#passOver(error)
         damaged = [{ from: named.range.base, to: named.range.end }]
       }
       if (damaged.length === 0) break
     }
     this.checked++
-    if (damaged.length > 0 && this.#isNamed(named)) this.#tell(named, damaged, await this.#isMended(named))
+    if (damaged.length === 0 || !this.#isNamed(named)) return true
+    // All may be gone, or be somebody else's by now: then nothing is put there.
+    if (!(await this.#copies.lookAgain())) return false
+    this.#tell(named, damaged, await this.#isMended(named))
     return true
   }
 
-  async #isMended({ partition, range }: Named): Promise<boolean> {
+  async #isMended({ partition, range }: NamedObject): Promise<boolean> {
     try {
       return await mend(this.#parts, this.#puts, { partition, range }, this.#directory)
     } catch (error) {
@@ -149,16 +176,9 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** A block at a time: memory and the event loop are held for no more. */
-  async #read({ partition, range }: Named): Promise<readonly Damaged[]> {
-    const { clusterId, storeFor } = this.#parts
-    const store = storeFor('scrub')
-    const { object, base } = range
-    const key = partitionObjectKey({ clusterId, partition, base, object })
-    const { parts } = await loadDirectory(store, key)
-    const found = parts.find(one => one.topicId === partition.topicId && one.partition === partition.index)
-    if (found === undefined || found.base !== base || found.end !== range.end) {
-      throw new TidelogError('CORRUPT', `${key} has other offsets than the metadata says`)
-    }
+  async #read(named: NamedObject): Promise<readonly Damaged[]> {
+    const store = this.#parts.storeFor('scrub')
+    const { key, part: found } = await directoryOf(this.#parts, named)
     this.#directory = found
     const part = archivedPart(key, found)
     const damaged: Damaged[] = []
@@ -177,12 +197,12 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** Retention may have taken it meanwhile. */
-  #isNamed({ partition, range }: Named): boolean {
+  #isNamed({ partition, range }: NamedObject): boolean {
     const { chain = [] } = this.#parts.node().metadata.partition(partition) ?? {}
     return chain.some(({ archive }) => archive.some(({ object }) => object === range.object))
   }
 
-  #tell({ partition: { topicId, index } }: Named, damaged: readonly Damaged[], isMended: boolean): void {
+  #tell({ partition: { topicId, index } }: NamedObject, damaged: readonly Damaged[], isMended: boolean): void {
     const name = this.#parts.topics().find(({ id }) => id === topicId)?.name ?? topicId
     const offsets = damaged.map(({ from, to }) => `${from} to ${to - 1}`).join(', ')
     const then = isMended ? 'a copy took their place' : 'no copy is left to mend them with'
@@ -190,9 +210,6 @@ export class Scrubber implements ArchiveTask {
     this.#parts.report({ event: 'archive problem', what })
   }
 }
-
-/** The object itself is wrong, or gone. */
-const isOfObject = ({ code }: TidelogError) => code === 'CORRUPT' || code === 'FORMAT' || code === 'STORE_MISSING'
 
 const runBytesMax = 8 << 20
 

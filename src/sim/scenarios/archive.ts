@@ -50,7 +50,9 @@ async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle
   const { world, workload, prng } = simulation
   const { bucket } = world
   const plain = new Set(workload.partitions.map(({ key }) => key))
-  const objects = oracle.released().filter(({ key, partition }) => plain.has(partition) && bucket?.objects.has(key))
+  const objects = oracle
+    .objects()
+    .filter(({ key, partition, isOnDisk }) => !isOnDisk && plain.has(partition) && bucket?.objects.has(key))
   if (bucket === null || objects.length === 0) return
   const { key, partition, records } = prng.pick(objects)
   world.count('missing objects')
@@ -118,6 +120,22 @@ function tiered(prng: Prng, plan: TopicPlan): TopicPlan {
   configs.set('local.retention.bytes', String(retentionBytes >= 0 ? Math.min(localBytes, retentionBytes) : localBytes))
   return { ...plan, configs }
 }
+
+/** For a node that has to leave the store alone: through a start and some of its work nothing is put there, or removed. */
+export async function startWithoutWrites(simulation: Simulation): Promise<boolean> {
+  const { world, workload, prng } = simulation
+  // What the last process asked for arrives.
+  await world.run(arrivedMs)
+  const writes = () => (world.counts.get('store: put') ?? 0) + (world.counts.get('store: remove') ?? 0)
+  const before = writes()
+  await simulation.startForSure()
+  workload.setDoors(true)
+  await simulation.probe()
+  await world.run(prng.between(500, 2000))
+  return writes() === before
+}
+
+const arrivedMs = 1000
 
 /** The store is away before the node starts, and comes back while it does, or soon after. */
 function leaveStoreAway(simulation: Simulation): void {

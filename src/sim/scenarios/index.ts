@@ -4,12 +4,14 @@ import { archive } from './archive.ts'
 import { backup } from './backup.ts'
 import { compaction } from './compaction.ts'
 import { kills, powerLosses } from './crashes.ts'
+import { emptiedStore } from './emptied-store.ts'
 import { failedSync } from './failed-sync.ts'
 import { fullDisk } from './full-disk.ts'
 import { groups } from './groups.ts'
 import { lostDisk } from './lost-disk.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { mixed } from './mixed.ts'
+import { oldNode } from './old-node.ts'
 import { rot } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
 import { text } from './text.ts'
@@ -33,4 +35,6 @@ export const scenarios: readonly Scenario[] = [
   compaction,
   backup,
   shortJournal,
+  emptiedStore,
+  oldNode,
 ]

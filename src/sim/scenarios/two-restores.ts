@@ -2,6 +2,7 @@ import { foundIn, type Own, standingOf } from '../../archive/standing.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { Prng } from '../../base/prng.ts'
 import { loadIdentity } from '../../cluster/identity.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { MemoryDisk } from '../disk.ts'
@@ -16,33 +17,12 @@ export const twoRestores: Scenario = {
   run: simulation => loseDisks(simulation, () => beginRival(simulation)),
 }
 
-/** Who has come out of a restore. */
-interface Heir {
-  readonly era: number
-  readonly diskId: string
-}
-
 /** Restores the same cluster onto a disk of its own; the check comes when both have ended. */
 function beginRival(simulation: Simulation): () => Promise<void> {
-  const { world, prng } = simulation
-  const disk = new MemoryDisk()
-  const clock = world.scheduler.clock(() => true)
-  const random = new Prng(prng.uint32())
-  const { promise, resolve } = Promise.withResolvers<Heir | null>()
-  world.scheduler.after(prng.between(0, prng.pick([20, 500])), () => {
-    const { bucket } = world
-    if (bucket === null) return resolve(null)
-    restoreEmptyDisk({ store: bucket.connect(), disk, clock, random }).then(
-      () => resolve(heirOn(disk)),
-      error => {
-        if (error instanceof TidelogError && error.code === 'REFUSED') world.count('restores that gave up')
-        else world.broken('not restored', String(error))
-        resolve(null)
-      },
-    )
-  })
+  const { world } = simulation
+  const restoring = restoreElsewhere(simulation)
   return async () => {
-    const rival = await simulation.until(promise, 120_000)
+    const rival = await simulation.until(restoring, 120_000)
     if (rival === undefined) world.broken('stuck', 'a second restore does not end')
     const era = world.process?.node.metadata().era
     if (rival == null || era === undefined) return
@@ -52,10 +32,30 @@ function beginRival(simulation: Simulation): () => Promise<void> {
   }
 }
 
-async function heirOn(disk: MemoryDisk): Promise<Heir | null> {
+/** In a moment, onto a disk that no process of the world runs on: the metadata that come of it, or null where it gives up. */
+export function restoreElsewhere({ world, prng }: Simulation): Promise<Metadata | null> {
+  const disk = new MemoryDisk()
+  const clock = world.scheduler.clock(() => true)
+  const random = new Prng(prng.uint32())
+  const { promise, resolve } = Promise.withResolvers<Metadata | null>()
+  world.scheduler.after(prng.between(0, prng.pick([20, 500])), () => {
+    const { bucket } = world
+    if (bucket === null) return resolve(null)
+    restoreEmptyDisk({ store: bucket.connect(), disk, clock, random }).then(
+      () => resolve(metadataOn(disk)),
+      error => {
+        if (error instanceof TidelogError && error.code === 'REFUSED') world.count('restores that gave up')
+        else world.broken('not restored', String(error))
+        resolve(null)
+      },
+    )
+  })
+  return promise
+}
+
+async function metadataOn(disk: MemoryDisk): Promise<Metadata | null> {
   const [identity, file] = [await loadIdentity(disk), await loadWhole(disk, 'metadata', metadataFile)]
-  if (identity === null || file === null) return null
-  return { era: decodeMetadata(fromFile(file).state).era, diskId: identity.diskId }
+  return identity === null || file === null ? null : decodeMetadata(fromFile(file).state)
 }
 
 /** Whoever has the lower era finds out at its next look that it must not touch the store. */

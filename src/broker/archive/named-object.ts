@@ -1,0 +1,31 @@
+/** An object that a segment's record names, and whether the store has what the record says. */
+import { loadDirectory } from '../../archive/directory.ts'
+import { partitionObjectKey } from '../../archive/keys.ts'
+import type { ObjectPart } from '../../archive/object-format.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import type { ArchiveParts } from './parts.ts'
+
+export interface NamedObject {
+  readonly partition: PartitionId
+  readonly range: ArchivedRange
+}
+
+/** Asked of the store itself, past all caches; mostly one request. */
+export async function directoryOf(
+  { clusterId, storeFor }: Pick<ArchiveParts, 'clusterId' | 'storeFor'>,
+  { partition, range: { object, base, end } }: NamedObject,
+): Promise<{ readonly key: string; readonly part: ObjectPart }> {
+  const key = partitionObjectKey({ clusterId, partition, base, object })
+  const { parts } = await loadDirectory(storeFor('scrub'), key)
+  const part = parts.find(one => one.topicId === partition.topicId && one.partition === partition.index)
+  if (part === undefined || part.base !== base || part.end !== end) {
+    throw new TidelogError('CORRUPT', `${key} has other offsets than the metadata says`)
+  }
+  return { key, part }
+}
+
+/** The object itself is wrong, or gone; not the store. */
+export function isOfObject(error: unknown): boolean {
+  return error instanceof TidelogError && ['CORRUPT', 'FORMAT', 'STORE_MISSING'].includes(error.code)
+}
