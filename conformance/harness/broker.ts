@@ -34,10 +34,13 @@ interface ApacheKafka {
   restart(): Promise<void>
 }
 
+/** Scenarios wait for compaction. */
+const set = { 'log.cleaner.backoff.ms': '200' }
+
 export async function startTidelog(): Promise<Broker> {
   const dir = await tempDir()
   // Steady, because clients look for a restarted broker where it was.
-  const options = { dataDir: join(dir.path, 'data'), port: await steadyPort() }
+  const options = { dataDir: join(dir.path, 'data'), port: await steadyPort(), set }
   let tidelog = await Tidelog.start(options)
   process.once('exit', () => rmSync(dir.path, { recursive: true, force: true }))
   let told = 0
@@ -76,7 +79,7 @@ export async function startTidelog(): Promise<Broker> {
 /** Three nodes, of which clients are told one. A restart ends that one, while the others go on. */
 export async function startTidelogCluster(): Promise<Broker> {
   const dir = await tempDir()
-  const cluster = await Machines.start({ dir: dir.path, canBeCut: false })
+  const cluster = await Machines.start({ dir: dir.path, set, canBeCut: false })
   const first = cluster.node(1)
   const { port } = first
   let told = 0
@@ -116,8 +119,10 @@ export async function startTidelogCluster(): Promise<Broker> {
 export async function startKafka(): Promise<Broker> {
   // Named at run time: the folder is a language's own, and this harness works without it.
   const module = new URL('../apache-kafka/start.ts', import.meta.url).href
-  const { startApacheKafka } = (await import(module)) as { startApacheKafka: () => Promise<ApacheKafka> }
-  const kafka = await startApacheKafka()
+  const { startApacheKafka } = (await import(module)) as {
+    startApacheKafka: (options: { configs: typeof set }) => Promise<ApacheKafka>
+  }
+  const kafka = await startApacheKafka({ configs: set })
   let restarting = Promise.resolve()
   return {
     kind: 'apache-kafka',

@@ -2,6 +2,7 @@
 import type { Scenario } from '../harness/stage.ts'
 import { codecScenario } from './codecs.ts'
 import { commits } from './commits.ts'
+import { compaction } from './compaction.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { groupAdmin } from './group-admin.ts'
 import { idempotence } from './idempotence.ts'
@@ -26,6 +27,7 @@ export const scenarios: readonly Scenario[] = [
   idempotence,
   transactions,
   exactlyOnce,
+  compaction,
   sizeLimit,
   secure,
   restart,
