@@ -8,6 +8,7 @@ import type { ConnectionOptions } from 'node:tls'
 import type { SASLOptions } from '@platformatic/kafka'
 import { type Command, Option } from 'commander'
 import { exitCodes } from '../base/errors.ts'
+import { decodeText } from '../base/text-file.ts'
 import { parseConfigFile } from '../server/config-file.ts'
 import type { Findings } from '../server/given-setting.ts'
 import { asksLogin, securityProtocols, usesTls } from '../server/kafka-listeners.ts'
@@ -101,7 +102,7 @@ function loginIn(find: (...names: string[]) => string | undefined, wrong: (sente
 
 function readText(path: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return decodeText(readFileSync(path))
   } catch (error) {
     throw new CliError(exitCodes.notFound, `${path} cannot be read (${(error as Error).message})`)
   }

@@ -2,13 +2,14 @@
  * Who is behind a token (OAUTHBEARER): signed by a key of the set that the settings name, a file or an address. Nobody can name another over the
  * wire. The library checks signatures and times; what is left here is whose token it is.
  */
-import { readFile } from 'node:fs/promises'
+
 import { createLocalJWKSet, createRemoteJWKSet, type JSONWebKeySet, type JWTVerifyGetKey, jwtVerify } from 'jose'
 import type { TokenSettings } from '../broker/configs.ts'
 import type { Clock } from '../io/clock.ts'
 import { AuthenticationFailed } from '../security/authentication.ts'
 import { principalOf } from '../security/principal.ts'
 import type { Tokens } from '../security/users.ts'
+import { readText } from './read-text.ts'
 
 /** No secrets that both sides share: whoever can check such a token could make one. */
 const algorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA']
@@ -53,7 +54,7 @@ const refusal = () => new AuthenticationFailed('Authentication failed: the token
 function keysInFile(url: URL, clock: Clock): JWTVerifyGetKey {
   let keys: Promise<ReturnType<typeof createLocalJWKSet>> | null = null
   let readAtMs = 0
-  const read = async () => createLocalJWKSet(JSON.parse(await readFile(url, 'utf8')) as JSONWebKeySet)
+  const read = async () => createLocalJWKSet(JSON.parse(await readText(url)) as JSONWebKeySet)
   return async (...asked) => {
     const nowMs = clock.monotonicMs()
     if (keys === null || nowMs - readAtMs >= fileMs) {

@@ -1,5 +1,5 @@
 /** The users of a running node: how they log in, and the first of them. */
-import { readFile } from 'node:fs/promises'
+
 import { TidelogError } from '../base/errors.ts'
 import type { TokenSettings } from '../broker/configs.ts'
 import type { SecurityStore } from '../broker/security-store.ts'
@@ -11,6 +11,7 @@ import type { Logger } from './log.ts'
 import type { LoginLog } from './login-log.ts'
 import { nodeClock } from './machine/clock.ts'
 import { nodeRandom } from './machine/random.ts'
+import { readText } from './read-text.ts'
 import type { Settings } from './settings.ts'
 
 /** `store` is asked for each time: the node may go on with another state of its disk. */
@@ -33,7 +34,7 @@ export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   if (url?.protocol !== 'file:') return
   const wrong = (what: string) =>
     new TidelogError('CONFIG', `sasl.oauthbearer.jwks.endpoint.url: the file ${url.pathname} ${what}.`)
-  const text = await readFile(url, 'utf8').catch((error: Error) => {
+  const text = await readText(url).catch((error: Error) => {
     throw wrong(`cannot be read (${error.message})`)
   })
   if (!hasKeys(text)) throw wrong('holds no keys; it must be a JWK set, as in {"keys":[{"kty":"RSA",…}]}')

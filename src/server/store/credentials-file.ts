@@ -4,9 +4,9 @@
  * them (`credential_process`), which is how the keys of a machine's or a container's role get here.
  */
 import { execFile } from 'node:child_process'
-import { readFile } from 'node:fs/promises'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
+import { readText } from '../read-text.ts'
 import {
   type CredentialSource,
   type Credentials,
@@ -43,7 +43,7 @@ export async function credentialsOfFile(environment: Environment, clock: Clock):
 }
 
 async function readProfile(path: string, profile: string): Promise<ReadonlyMap<string, string>> {
-  const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+  const text = await readText(path).catch((error: NodeJS.ErrnoException) => {
     throw new Error(`${path} cannot be read (${error.code})`)
   })
   const found = parseProfiles(text).get(profile)

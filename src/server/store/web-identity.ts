@@ -3,9 +3,10 @@
  * exchanged for the keys of a role (`AWS_ROLE_ARN`) at a token service. That is asked at the address that `AWS_ENDPOINT_URL_STS` names, and
  * at no other: there is no default, and no redirection is followed.
  */
-import { readFile } from 'node:fs/promises'
+
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
+import { readText } from '../read-text.ts'
 import {
   type CredentialSource,
   demandNames,
@@ -32,7 +33,7 @@ export function credentialsOfIdentity(environment: Environment, clock: Clock): C
   const exchange = async () => {
     // The platform writes a new one before the old one ends.
     const path = given.AWS_WEB_IDENTITY_TOKEN_FILE
-    const token = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    const token = await readText(path).catch((error: NodeJS.ErrnoException) => {
       throw new Error(`${path} cannot be read (${error.code})`)
     })
     return exchanged(endpoint, given.AWS_ROLE_ARN, token.trim(), clock)

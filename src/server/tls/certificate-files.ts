@@ -1,9 +1,10 @@
 /** Certificates of a private authority as files in a folder: `NAME.pem` and `NAME.key`. */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { access, readFile, rename, writeFile } from 'node:fs/promises'
+import { access, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemCode } from '../../base/errors.ts'
 import { syncFolder } from '../machine/folder-sync.ts'
+import { readText } from '../read-text.ts'
 import { type Authority, type Issued, issueAuthority } from './certificate.ts'
 
 const authorityName = 'authority'
@@ -22,7 +23,7 @@ export async function readAuthority(dir: string): Promise<Authority | string | n
   const path = join(dir, authorityName)
   let texts: readonly [string, string]
   try {
-    texts = [await readFile(`${path}.pem`, 'utf8'), await readFile(`${path}.key`, 'utf8')]
+    texts = [await readText(`${path}.pem`), await readText(`${path}.key`)]
   } catch (error) {
     if (systemCode(error) !== 'ENOENT') throw error
     return null

@@ -3,11 +3,11 @@
  * connections, and what does not fit together is said and changes nothing, since certificate and key are rarely written at once.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Logger } from '../log.ts'
+import { readText } from '../read-text.ts'
 import type { Pem, TlsSettings } from './settings.ts'
 
 const lookEveryMs = 2_000
@@ -113,7 +113,7 @@ async function textsOf({ certificate, key, authorities }: TlsSettings): Promise<
 async function textOf(pem: Pem): Promise<string> {
   if ('text' in pem) return pem.text
   try {
-    return await readFile(pem.file, 'utf8')
+    return await readText(pem.file)
   } catch (error) {
     throw new Error(`${pem.file} cannot be read (${(error as Error).message})`)
   }
