@@ -22,6 +22,8 @@ export interface EngineIo {
   readonly store?: ObjectStore | null
   /** As people write it, without secrets: the metadata keeps it. */
   readonly storeUrl?: string
+  /** Nothing is done in the store before this, and the metadata do not hear of it: a start may yet refuse it. */
+  readonly storeTried?: Promise<void>
 }
 
 export interface EngineSettings {

@@ -634,7 +634,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   #serve(): void {
-    this.archive?.start(this.#whenServing()).catch(error => this.#fail(error))
+    this.archive?.start(this.#whenServing(), this.#io.storeTried).catch(error => this.#fail(error))
     this.compactor.start()
     this.#registered.resolve()
   }

@@ -41,7 +41,7 @@ import type { PeerTransport } from './peers/transport.ts'
 import { settleStore } from './restore.ts'
 import { type DoorPort, openToAll, type Settings } from './settings.ts'
 import { openStore } from './store/open.ts'
-import { storeText } from './store/place.ts'
+import { liesIn, storeText } from './store/place.ts'
 import { StartCheck } from './store/start-check.ts'
 import { refuseWithoutStore } from './store-needed.ts'
 import { takeDataDir } from './take-data-dir.ts'
@@ -136,6 +136,9 @@ export class Server implements AsyncDisposable {
     const store = settings.store === null ? null : await openStore(settings.store, process.env, { isKnown: true })
     if (store !== null) opening.defer(() => store.close())
     const storeUrl = settings.store === null ? '' : storeText(settings.store)
+    const { promise: storeTried, resolve: useStore } = Promise.withResolvers<void>()
+    if (inside?.disk === undefined && liesIn(settings.store, settings.dataDir))
+      log.warn({ component: 'store' }, `the store ${storeUrl} lies in the data directory, and is lost with it`)
     const settleId = () => settleNodeId(settings, message => log.warn({ component: 'storage' }, message))
     // A restored directory gets its identity last.
     if (inside?.disk === undefined && !settings.restore) await settleId()
@@ -152,7 +155,7 @@ export class Server implements AsyncDisposable {
     const httpAddress = http === null ? null : { host: settings.host, port: http.port }
     const openBackend = (disk: Disk, cluster: ClusterPlace | null = null) =>
       Backend.open({
-        io: { disk, clock: inside?.clock ?? nodeClock, random: nodeRandom, compute, store, storeUrl },
+        io: { disk, clock: inside?.clock ?? nodeClock, random: nodeRandom, compute, store, storeUrl, storeTried },
         place,
         configs: {
           ...settings.broker,
@@ -221,7 +224,9 @@ export class Server implements AsyncDisposable {
     const settleCheck = async (check: StartCheck | null) => {
       const { storeUrl: knownUrl } = backend.engine.node.metadata
       const known = { url: storeUrl, knownUrl, isJoining }
-      await check?.settle(known, signal, what => log.warn({ component: 'store' }, what))
+      if (check === null) return
+      await check.settle(known, signal, what => log.warn({ component: 'store' }, what))
+      useStore()
     }
     await settleCheck(storeCheck)
     const checkStore = () => {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { CarelessS3 } from '../support/careless-s3.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
@@ -60,6 +61,29 @@ describe('a store that makes no sense', { timeout: 200_000 }, () => {
     assert.match(told, /the object store cannot be used: .*AuthorizationHeaderMalformed.*us-east-1/)
     assert.doesNotMatch(told, keys)
   })
+
+  it('is refused again by the next start, as one that was refused has made nothing of it', async () => {
+    await using server = await CarelessS3.start()
+    server.isReadOnly = true
+    const env = { ...s3Environment, TIDELOG_FIRST_USER: 'admin:open sesame' }
+    for (const start of ['first', 'second'])
+      assert.match(await refused(server.storeUrl, env), /the object store cannot be used: .*AccessDenied/, start)
+  })
+})
+
+it('a folder that is new is made without a complaint, but for one that would be lost with the data directory', async () => {
+  await using dir = await tempDir()
+  const complaints = async (dataDir: string, store: string) => {
+    await using tidelog = await Tidelog.start({ dataDir, set: quick, flags: ['--store', store] })
+    await makeTopic(tidelog, 'clicks')
+    await send(tidelog, 'clicks', ['first'])
+    await whenStored(store, { clicks: 1 })
+    return [...tidelog.logged('error'), ...tidelog.logged('warn')].filter(line => /store/.test(JSON.parse(line).msg))
+  }
+  assert.deepEqual(await complaints(join(dir.path, 'data'), join(dir.path, 'data-store')), [])
+  const [inside = '', ...more] = await complaints(join(dir.path, 'other'), join(dir.path, 'other', 'store'))
+  assert.match(inside, /lies in the data directory, and is lost with it/)
+  assert.deepEqual(more, [])
 })
 
 describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => {

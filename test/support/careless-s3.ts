@@ -10,6 +10,8 @@ const listedMax = 1000
 
 export class CarelessS3 implements AsyncDisposable {
   readonly objects = new Map<string, Buffer>()
+  /** As for keys that may list and get only. */
+  isReadOnly = false
   readonly #server: Server
 
   private constructor() {
@@ -32,7 +34,9 @@ export class CarelessS3 implements AsyncDisposable {
     const body = Buffer.concat(await request.toArray())
     const url = new URL(request.url ?? '/', 'http://localhost')
     const key = decodeURIComponent(url.pathname.replace(/^\/tide\/?/, ''))
-    if (request.method === 'POST') {
+    if (this.isReadOnly && request.method !== 'GET') {
+      response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>')
+    } else if (request.method === 'POST') {
       for (const [, one = ''] of body.toString().matchAll(/<Key>([^<]*)<\/Key>/g)) this.objects.delete(one)
       response.end('<DeleteResult></DeleteResult>')
     } else if (request.method === 'PUT') {

@@ -179,9 +179,10 @@ export class Archive {
    * Clients come first: what is asked of the store in the beginning would take a start's time. In a cluster another node may write by now what
    * this one was to, so that the wait has an end. Then each task has its first look at once, and the next one a while after each has ended.
    */
-  async start(serving: Promise<void>): Promise<void> {
+  async start(serving: Promise<void>, tried: Promise<void> | undefined): Promise<void> {
     const served = serving.then(() => 'served')
     await within(this.#options.clock, servingMsMax, served)
+    if (tried !== undefined) await tried
     if (this.#life.isOver) return
     this.copies.start()
     for (const task of this.#tasks) this.#look(task)

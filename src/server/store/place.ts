@@ -11,6 +11,7 @@
  * They are never in the URL. People put them into the URL all the same, so what is wrong is told by the name of its part
  * and never quoted where it could hold one.
  */
+import { resolve, sep } from 'node:path'
 
 export type StorePlace = { readonly kind: 'off' } | FolderPlace | S3Place
 
@@ -59,6 +60,11 @@ export function parseStorePlace(text: string): StorePlace | BadPlace {
     return new BadPlace(`must begin with s3:// or be a folder, not ${scheme}://${hint}`)
   }
   return trimmed.includes('\0') ? new BadPlace('is no folder') : { kind: 'folder', path: trimmed }
+}
+
+/** Whether it is that folder, or one below it. */
+export function liesIn(place: StorePlace | null, folder: string): boolean {
+  return place?.kind === 'folder' && `${resolve(place.path)}${sep}`.startsWith(`${resolve(folder)}${sep}`)
 }
 
 function parseS3(text: string): S3Place | BadPlace {
