@@ -175,6 +175,7 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.restoredFrom = metadata.nextSegmentId
   metadata.storeUrl = copy.storeUrl
   metadata.era = era
+  metadata.security.putAll(copy.security)
   const former = [...copy.removedNodes, ...[...copy.nodes].map(([id, node]) => [id, node.incarnation] as const)]
   for (const [id, last] of former) metadata.removedNodes.set(id, last + skipped)
   const incarnation = restoredIncarnation(copy, nodeId, era)

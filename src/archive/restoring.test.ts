@@ -5,6 +5,7 @@ import { crc32c } from '../base/crc32c.ts'
 import type { TidelogError } from '../base/errors.ts'
 import { type DiskId, type NodeId, noTopicId, type Offset, type TopicId } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
+import { newestFeatureLevel } from '../cluster/commands.ts'
 import { loadIdentity, newIdentity } from '../cluster/identity.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../cluster/snapshot.ts'
 import { loadWhole } from '../log/whole-file.ts'
@@ -49,6 +50,38 @@ async function stateOf(disk: MemoryDisk) {
 }
 
 describe('a lost disk', () => {
+  it('comes back as closed as it was, and no part of the metadata is left behind unknowingly', async () => {
+    const lost = await lostCluster()
+    const { metadata: before } = lost.cluster
+    const keys = {
+      salt: Buffer.alloc(16, 1),
+      iterations: 4096,
+      storedKey: Buffer.alloc(32, 2),
+      serverKey: Buffer.alloc(32, 3),
+    }
+    const rule = { resourceType: 2, patternType: 3, resourceName: 'a', principal: 'User:alice', host: '*' }
+    lost.cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+    for (const user of ['admin', 'alice'])
+      before.security.putUser(user, { isSuper: user === 'admin', credentials: { 'SCRAM-SHA-256': keys } })
+    before.security.putAcl({ ...rule, operation: 3, permission: 3 })
+    before.security.putQuotas({ entity: new Map([['user', 'alice']]), limits: new Map([['producer_byte_rate', 5]]) })
+    await lost.copy(25)
+    const io = ioOf(lost.store)
+    await restoreDisk(io, clusterId, null)
+    const after = await stateOf(io.disk)
+    const told = ({ security: { users, acls, quotas } }: typeof after) => [[...users], [...acls.all()], [...quotas]]
+    assert.deepEqual(told(after), told(before))
+    assert.deepEqual(
+      told(after).map(({ length }) => length),
+      [2, 1, 1],
+    )
+    // Who adds a part says in `restoredMetadata` what becomes of it, and then names it here.
+    assert.equal(
+      Object.keys(after).join(' '),
+      'nodes removedNodes topics byName outcomes loads condemned storeUrl era restoredFrom nextSegmentId nextProducerId featureLevel applied security',
+    )
+  })
+
   it('comes back as far as the store has it, and says what is missing', async () => {
     const lost = await lostCluster()
     const io = ioOf(lost.store)

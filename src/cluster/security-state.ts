@@ -109,6 +109,13 @@ export class SecurityState {
     return done()
   }
 
+  /** All that another has. */
+  putAll({ users, acls, quotas }: SecurityState): void {
+    for (const [name, user] of users) this.putUser(name, user)
+    for (const acl of acls.all()) this.putAcl(acl)
+    for (const limits of quotas.values()) this.putQuotas(limits)
+  }
+
   /** For a restore, like `putAcl` and `putQuotas`. */
   putUser(name: string, { isSuper, credentials }: User): void {
     const known = Object.entries(credentials).map(([mechanism, credential]) => [mechanism, copyOf(credential)])

@@ -1,9 +1,10 @@
 /** The real process loses its disk and comes back from its object store, a folder here; and what it refuses to do there. */
 import assert from 'node:assert/strict'
-import { cp, readdir, rm } from 'node:fs/promises'
+import { cp, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Cli } from '../support/cli.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
 import {
@@ -79,6 +80,32 @@ describe('a lost disk', () => {
     await using server = await S3Server.start(join(dir.path, 's3'))
     const url = server.storeUrl()
     await loseAndRestore({ ...at('of s3'), env: s3Environment, flags: ['--store', url] }, url)
+  })
+
+  it('comes back with its users and rules: nobody gets in who did not before', async () => {
+    const options = at('closed', { flags: ['--store', join(dir.path, 'closed store')] })
+    const as = async (user: string, password: string) => {
+      const path = join(dir.path, `${user}.properties`)
+      await writeFile(path, `security.protocol=SASL_PLAINTEXT\nsasl.username=${user}\nsasl.password=${password}\n`)
+      return ['--client-config', path]
+    }
+    const [admin, alice] = [await as('admin', 'open sesame'), await as('alice', 'hightide')]
+    {
+      await using tidelog = await Tidelog.start({ ...options, env: { TIDELOG_FIRST_USER: 'admin:open sesame' } })
+      const cli = new Cli(tidelog.address)
+      await cli.text(['user', 'add', 'alice', ...admin], 'hightide')
+      await cli.text(['acl', 'add', 'alice', 'read', '--topic', 'hers', ...admin])
+      await cli.text(['topic', 'create', 'hers', ...admin])
+      await cli.text(['topic', 'create', 'secrets', '--config', 'remote.storage.enable=true', ...admin])
+      await cli.text(['produce', 'secrets', ...admin], 'one\n')
+      await whenStored(join(dir.path, 'closed store'), { secrets: 1 })
+    }
+    await rm(options.dataDir, { recursive: true })
+    await using tidelog = await Tidelog.start({ ...options, flags: [...(options.flags ?? []), '--restore'] })
+    const cli = new Cli(tidelog.address)
+    assert.equal(await cli.text(['consume', 'secrets', ...admin]), 'one\n')
+    assert.equal(await cli.text(['topic', 'ls', '-o', 'name', ...alice]), 'hers\n')
+    assert.notEqual((await cli.run(['consume', 'secrets'])).code, 0)
   })
 
   it('is restored once, though the flag stays in the command', async () => {
