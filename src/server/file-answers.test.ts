@@ -240,17 +240,20 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     const [a] = await ask('a')
     a?.connection.answerMemory?.charge(64 * mib)
     const taken: Buffer[] = []
+    let pause: NodeJS.Timeout | undefined
     const slowly = (chunk: Buffer) => {
       taken.push(chunk)
       client.pause()
-      setTimeout(() => client.resume(), 50)
+      pause = setTimeout(() => client.resume(), 50)
     }
     client.on('data', slowly)
     a?.resolve(long)
     // Four looks at all connections.
     await new Promise(resolve => setTimeout(resolve, 4_100))
     assert.deepEqual([file.isLent, given], [true, []])
-    client.off('data', slowly)
+    // It would wake the client of the next test, which is to read nothing.
+    clearTimeout(pause)
+    client.off('data', slowly).pause()
     const rest = await arrived(expected.length - taken.reduce((sum, { length }) => sum + length, 0))
     assert.ok(Buffer.concat([...taken, rest]).equals(expected))
   })
