@@ -65,7 +65,7 @@ export async function backup(
   await fs.mkdir(folder, { recursive: true })
   const lock = await lockDataDir(folder).catch(error => {
     if (!(error instanceof TidelogError) || error.code !== 'DATA_DIR_IN_USE') throw error
-    throw new CliError(exitCodes.runtime, `another backup is being written to ${folder}`)
+    throw new CliError(exitCodes.runtime, `${folder} is in use, by another backup or as the data directory of a broker`)
   })
   try {
     const made = await whileMomentsLast(folder, await brokerOf(flags), signal)

@@ -38,6 +38,11 @@ export async function listUsers({ brokers, output }: BrokerFlags & OutputFlags):
 }
 
 export async function addUser(name: string, flags: PasswordFlags): Promise<void> {
+  if (name.startsWith('User:'))
+    throw new CliError(
+      exitCodes.usage,
+      `${name} is how rules speak of a user; his name is ${name.slice('User:'.length)}`,
+    )
   await withCluster(flags.brokers, async cluster => {
     const doing = `add user ${name}`
     const all = await attempt(doing, () => usersOf(cluster))

@@ -46,6 +46,8 @@ describe('commands', () => {
     assert.match(await run(['topic', 'segments', 'tides']), /tides/)
     assert.equal(await run(['health']), 'ready\n')
     await run(['user', 'add', 'alice'], 'hightide\n')
+    const asInRules = await cli.run(['user', 'add', 'User:bob', ...login], 'lowtide\n')
+    assert.deepEqual([asInRules.code, /his name is bob/.test(asInRules.stderr)], [2, true])
     assert.match(await run(['user', 'ls']), /admin.*alice/s)
   })
 
