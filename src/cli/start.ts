@@ -38,6 +38,9 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   // Whoever started the shards has said them.
   const warnings = shard === null ? given.warnings : []
   const stopped = stopSignal()
+  // A start may wait for other nodes, or for its store, as long as those take.
+  const unwanted = new AbortController()
+  stopped.then(() => unwanted.abort())
   const { openLog } = await import('../server/log.ts')
   const wholeLog = await openLog(settings.logLevel, process.stderr.isTTY)
   const log = shard === null ? wholeLog : wholeLog.child({ node: settings.nodeId?.nodeId })
@@ -46,7 +49,7 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)
   try {
     const { Server } = await import('../server/server.ts')
-    await using server = await Server.open({ settings, log, onFatal })
+    await using server = await Server.open({ settings, log, onFatal, signal: unwanted.signal })
     // Whoever waited for the line may be gone; that ends nothing.
     process.stdout.on('error', () => undefined)
     process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
@@ -57,7 +60,9 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
     log.info({ component: 'server' }, 'stopped')
     return exitCodes.ok
   } catch (error) {
-    return refuse(error)
+    if (!unwanted.signal.aborted || error !== unwanted.signal.reason) return refuse(error)
+    log.info({ component: 'server', signal: await stopped }, 'stopped before it was ready')
+    return exitCodes.ok
   }
 }
 

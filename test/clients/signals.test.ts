@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, watch } from 'node:fs'
+import { readdirSync, readFileSync, watch } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { KafkaClient } from '../support/kafka-client.ts'
+import { Machines } from '../support/machines.ts'
+import { quick, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program, Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
@@ -29,6 +31,38 @@ describe('a broker that is told to stop', () => {
       assert.match(tidelog.stderr, new RegExp(`"signal":"${signal}","msg":"stopping.*\n.*"stopped"`))
     })
   }
+
+  it('while it waits for the other nodes does not wait for them, at its first start or a later one', async () => {
+    await using dir = await tempDir()
+    await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
+    const stopsAlone = async (waits: RegExp) => {
+      await using alone = Tidelog.spawn(cluster.node(1).options)
+      await alone.logs(waits)
+      assert.deepEqual(await alone.stop(), orderly)
+      assert.match(alone.stderr, /"stopped before it was ready"/)
+    }
+    await stopsAlone(/waiting: nodes 2 and 3 must answer/)
+    await cluster.startAll()
+    for (const node of cluster.nodes) await node.kill()
+    await stopsAlone(/storage is open/)
+    await cluster.startAll()
+    await cluster.whole()
+  })
+
+  it('while a restore waits does not restore', async () => {
+    await using dir = await tempDir()
+    const flags = ['--store', join(dir.path, 'store')]
+    await using lost = await Tidelog.start({ dataDir: join(dir.path, 'lost'), set: quick, flags })
+    await assertServes(lost)
+    await whenStored(join(dir.path, 'store'), { 'still-there': 0 })
+    await lost.stop()
+    const dataDir = join(dir.path, 'new')
+    const set = { 'tidelog.store.metadata.ms': 3_600_000 }
+    await using restoring = Tidelog.spawn({ dataDir, set, flags: [...flags, '--restore'] })
+    await restoring.logs(/to see whether the cluster still lives/)
+    assert.deepEqual(await restoring.stop(), orderly)
+    assert.deepEqual(readdirSync(dataDir), ['.lock'])
+  })
 
   it('by a closed terminal finishes, too', { skip: skipWithout('script') }, async () => {
     await using dir = await tempDir()

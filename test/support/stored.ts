@@ -118,7 +118,7 @@ export async function whenStored(folder: string, wanted: Readonly<Record<string,
       const ends = partitions.map(
         ({ chain }) => chain.findLast(({ archive }) => archive.length > 0)?.archive.at(-1)?.end,
       )
-      return ends.reduce((sum: number, end) => sum + (end ?? 0), 0) >= count
+      return partitions.length > 0 && ends.reduce((sum: number, end) => sum + (end ?? 0), 0) >= count
     })
   })
 }
