@@ -77,7 +77,7 @@ const refused: Readonly<Record<string, string>> = {
   'it is given as --data-dir DIR': 'log.dir',
   'the first start chooses it': 'broker.id',
   'there is one data directory': 'cordoned.log.dirs',
-  'there is one kind of listener yet': 'early.start.listeners',
+  'all listeners open together': 'early.start.listeners',
   'there are no such limits yet': 'max.connections.per.ip.overrides',
   'no code is loaded by name': `alter.config.policy.class.name client.quota.callback.class config.providers
     create.topic.policy.class.name kafka.metrics.reporters metric.reporters principal.builder.class replica.selector.class`,
