@@ -93,7 +93,9 @@ describe('data of release cc061a2', () => {
     await using dir = await tempDir()
     unpack(join(folder, 'log.tar.gz'), dir.path)
     const read = async () => {
-      await using log = await openLog(dir.path, { name: 'events' })
+      // Its open segment is as old as the release, and would end by that.
+      const configs = { 'log.roll.ms': Number.MAX_SAFE_INTEGER }
+      await using log = await openLog(dir.path, { name: 'events', configs })
       const records: (string | number)[] = []
       for await (const { offset, key, value } of log.cursor('mailer').read()) records.push(offset, `${key} ${value}`)
       const { start, end, segments } = log.stats()
