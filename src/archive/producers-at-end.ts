@@ -12,7 +12,7 @@ import { toProducers } from '../log/producer-table.ts'
 import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers.ts'
 import type { ObjectPart } from './object-format.ts'
 
-/** A segment of a GiB has sixteen. What lies further back is too old for a retry. */
+/** A segment of a GiB has sixteen. What lies further back is too old for a retry, and read only for a transaction that began there. */
 const objectsMax = 32
 
 /** `archive`: the newest first. */
@@ -24,14 +24,26 @@ export async function producersAtEnd(
   const found: ObjectPart[] = []
   let looks = 0
   for (const range of archive) {
-    if (++looks > objectsMax) break
+    if (++looks > objectsMax && !found[0]?.open.some(({ firstOffset }) => firstOffset < range.end)) break
     const part = (await partsOrNone(range, partsOf)).find(({ base }) => base === range.base)
     if (part !== undefined) found.push(part)
     if (part?.knowsProducers === true) break
   }
   const table: ProducerTable = new Map()
-  for (const { producers } of found.reverse()) for (const one of toProducers(producers)) mergeProducer(table, one)
+  for (const { producers } of found.reverse()) {
+    for (const one of toProducers(producers)) mergeProducer(table, goingOn(table.get(one.producerId), one))
+  }
   return Array.from(table.values(), state => withLoss(state, end))
+}
+
+/**
+ * An object within a segment knows a producer by its own batches only: for it a transaction begins with the first of those. Where it has no marker of
+ * his, that is the one that was open before; an abort must reach back to its beginning.
+ */
+function goingOn(before: ProducerState | undefined, later: ProducerState): ProducerState {
+  const hasNoMarker = later.coordinatorEpoch < 0
+  const isSame = hasNoMarker && later.transactionStart >= 0 && before !== undefined && before.transactionStart >= 0
+  return isSame ? { ...later, transactionStart: before.transactionStart } : later
 }
 
 /** A damaged object, or one that is gone, is told of when it is read. */
