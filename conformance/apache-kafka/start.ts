@@ -53,7 +53,7 @@ export interface Outfit {
   readonly java: readonly string[]
 }
 
-const smallAndQuick: Outfit = { configs: {}, java: [...QUICK_START, '-Xms128m', '-Xmx320m'] }
+const smallAndQuick = [...QUICK_START, '-Xms128m', '-Xmx320m']
 
 /** As Kafka's own scripts and its `server.properties` start it. */
 export const asReleased: Outfit = {
@@ -72,7 +72,7 @@ export const asReleased: Outfit = {
 
 /** Starts a node and resolves when it answers. With `joins` it is another broker of a cluster that is there. */
 export async function startApacheKafka(
-  { configs, java }: Outfit = smallAndQuick,
+  { configs = {}, java = smallAndQuick }: Partial<Outfit> = {},
   joins: { readonly cluster: KafkaCluster; readonly nodeId: number } | null = null,
 ): Promise<ApacheKafka> {
   const folder = import.meta.dirname
