@@ -6,7 +6,8 @@ import type { Rope } from '../base/rope.ts'
 import type { AnswerFrame, Broker } from '../broker/broker.ts'
 import type { ConnectionContext } from '../broker/context.ts'
 import type { Clock } from '../io/clock.ts'
-import type { AnswerSize, Service } from '../server/connection.ts'
+import type { Service } from '../server/connection.ts'
+import type { AnswerSize } from '../server/connection-limits.ts'
 import { kafkaService } from '../server/dispatch.ts'
 
 /** How long what is inside may take when the gate closes. */

@@ -3,7 +3,8 @@ import type { Rope } from '../base/rope.ts'
 import type { Broker } from '../broker/broker.ts'
 import { apis } from '../wire/api-keys.ts'
 import { peekRequest } from '../wire/headers.ts'
-import type { AnswerSize, Service } from './connection.ts'
+import type { Service } from './connection.ts'
+import type { AnswerSize } from './connection-limits.ts'
 
 /**
  * A fetch brings up to `fetch.max.bytes`: one at a time on a connection. A produce answer is a few bytes for each partition,

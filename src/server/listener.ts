@@ -11,15 +11,8 @@ import { AnswerBudget } from './answer-budget.ts'
 import { Arrivals, unbounded } from './arrivals.ts'
 import { Backlog } from './backlog.ts'
 import { bind } from './bind.ts'
-import {
-  Connection,
-  type ConnectionHost,
-  type ConnectionLimits,
-  type Frame,
-  type Framing,
-  type Misdeed,
-  type Service,
-} from './connection.ts'
+import { Connection, type ConnectionHost, type Frame, type Framing, type Misdeed, type Service } from './connection.ts'
+import type { ConnectionLimits } from './connection-limits.ts'
 import { Crowd } from './crowd.ts'
 import { Gate } from './gate.ts'
 import { type Guest, Guests } from './guests.ts'

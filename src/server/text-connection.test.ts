@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { ManualClock } from '../sim/clock.ts'
 import { type TextFrame, TextReader } from '../wire/text.ts'
-import { defaultLimits } from './connection.ts'
+import { defaultLimits } from './connection-limits.ts'
 import { Listener } from './listener.ts'
 import { textService } from './text-connection.ts'
 

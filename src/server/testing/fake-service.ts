@@ -5,7 +5,8 @@
 import type { Rope } from '../../base/rope.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/context.ts'
-import type { AnswerSize, SentAnswer, Service } from '../connection.ts'
+import type { SentAnswer, Service } from '../connection.ts'
+import type { AnswerSize } from '../connection-limits.ts'
 
 interface Asked {
   readonly text: string
