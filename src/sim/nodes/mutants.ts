@@ -43,8 +43,9 @@ export const nodesMutants: readonly NodesMutant[] = [
   },
   {
     name: 'what was cut off is alive in the file after a crash',
-    scenario: 'nodes-mixed',
-    seedsMax: 60,
+    scenario: 'nodes-power-losses',
+    // One run in eighty cuts such a file and crashes in time.
+    seedsMax: 300,
     edits: [
       {
         file: 'src/log/log-store.ts',

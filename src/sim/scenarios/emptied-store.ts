@@ -24,12 +24,15 @@ export const emptiedStore: Scenario = {
       await simulation.stop()
       bucket.giveBack()
       await simulation.startForSure()
+      await world.run(caughtUpMs)
       await simulation.verify()
     }
     await simulation.finish()
   },
 }
 
+/** All that waited has left the disk: look-ups by time are told to come again while segments go by the dozen. */
+const caughtUpMs = 3000
 /** A release that was decided just before is through. */
 const decidedMs = 100
 /** A node that runs has made a copy of its metadata, and so looked into the store. */

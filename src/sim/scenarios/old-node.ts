@@ -1,3 +1,4 @@
+import { parseMetadataKey } from '../../archive/keys.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
 import { anyStoreWeather, startWithoutWrites, withStore } from './archive.ts'
@@ -10,7 +11,7 @@ export const oldNode: Scenario = {
   overrides: prng => ({ ...withStore(prng), crowd: { groups: null } }),
   run: async simulation => {
     const { world, workload, prng } = simulation
-    world.useStore()
+    const bucket = world.useStore()
     const oracle = new ArchiveOracle(world)
     oracle.watch(20)
     await simulation.startForSure()
@@ -27,12 +28,14 @@ export const oldNode: Scenario = {
     world.count('restores beside a node that lives', heirs.length)
     oracle.heir = heirs.toSorted((a, b) => a.era - b.era).at(-1) ?? null
     simulation.heal()
+    // Who gave up has left a claim, too; who was shown an old list found no cluster, and has not.
+    const isClaimed = [...bucket.objects.keys()].some(key => parseMetadataKey(key)?.kind === 'claim')
     for (let starts = prng.between(1, 3); starts > 0; starts--) {
       await world.run(prng.between(0, 3000))
       if (prng.chance(0.5)) await simulation.stop()
       else world.kill()
-      // Also where both restores gave up: their claims stay.
-      if (!(await startWithoutWrites(simulation))) world.broken('two truths', 'the old node writes to the store')
+      if (!(await startWithoutWrites(simulation)) && isClaimed)
+        world.broken('two truths', 'the old node writes to the store')
     }
     await simulation.finish()
   },
