@@ -2,11 +2,11 @@
  * Log compaction: how long a round takes, what memory it needs, and what producers notice. Tables with many records of few keys are
  * compacted one after the other; single records go to another topic at a steady rate, in turns beside a round and without one.
  *
- *     node bench/compaction.ts [--records 1000000] [--keys 100000] [--bytes 100] [--times 3] [--rate 500] [--ahead]
+ *     node bench/compaction.ts [--records 1000000] [--keys 100000] [--bytes 100] [--times 3] [--rate 500] [--without 4] [--ahead]
  *
- * `--records`, `--keys`: of each table; `--times`: tables. `--rate 0`: nobody produces meanwhile. All keys fit into the memory for them
- * (`log.cleaner.dedupe.buffer.size`), so that one round does it. `--ahead`: as in `latency`, whatever else runs on the machine takes no processor
- * from all this. Needs a C compiler.
+ * `--records`, `--keys`: of each table; `--times`: tables. `--rate 0`: nobody produces meanwhile. `--without`: seconds without a round before each.
+ * All keys fit into the memory for them (`log.cleaner.dedupe.buffer.size`), so that one round does it. `--ahead`: as in `latency`, whatever
+ * else runs on the machine takes no processor from all this. Needs a C compiler.
  */
 import { execFileSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -30,6 +30,7 @@ const { values } = parseArgs({
     bytes: { type: 'string', default: '100' },
     times: { type: 'string', default: '3' },
     rate: { type: 'string', default: '500' },
+    without: { type: 'string', default: '4' },
     ahead: { type: 'boolean', default: false },
   },
 })
@@ -41,8 +42,6 @@ const underWayMax = 16
 const diskBehindMs = 100
 /** What was written before keeps a disk busy for so long, once all of it is there. */
 const calmMs = 8_000
-/** Of the rounds without compaction, and of each look beside it. */
-const lookSeconds = 4
 const lookMs = 100
 /** The old segments go behind a round: that is part of it, and what the disk makes of it is nobody's. */
 const goneMs = 1_000
@@ -85,7 +84,7 @@ let beside: Sample[] = []
 const idleShare = watchIdle()
 let [residentMax, tookAllS] = [0, 0]
 for (let i = 0; i < times; i++) {
-  const before = await ping(lookSeconds)
+  const before = await ping(Number(values.without))
   const beganMs = performance.now()
   const beganCpuMs = cpuMs(tidelog.pid)
   const looking = setInterval(() => {
