@@ -35,6 +35,9 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 })
 
+// Each program that it starts is ended at its exit.
+process.setMaxListeners(0)
+
 const beganMs = performance.now()
 const machine = describeMachine()
 const idleShare = watchIdle()

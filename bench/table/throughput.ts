@@ -2,7 +2,7 @@
  * As much as goes through, every record acknowledged: from librdkafka in Kafka's protocol, from a connection in C in the others. What no broker
  * can beat is measured in the same round: one stream of synced writes to this disk, and this client with a broker that keeps nothing.
  */
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Program } from '../compile.ts'
 import type { Paced } from '../pace.ts'
@@ -144,7 +144,12 @@ export async function measureCold(brokers: Brokers, { consumer }: Tools, figures
 export function forgetFiles(folder: string): void {
   execFileSync('sync')
   const forget = ['dd', 'if={}', 'iflag=nocache', 'count=0', 'status=none']
-  execFileSync('find', [folder, '-type', 'f', '-size', '+1M', '-exec', ...forget, ';'])
+  const find = [folder, '-type', 'f', '-size', '+1M', '-exec', ...forget, ';']
+  const { error, stderr } = spawnSync('find', find, { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C' } })
+  if (error !== undefined) throw error
+  // Brokers remove deleted topics meanwhile.
+  const complaint = stderr.split('\n').find(line => line !== '' && !line.endsWith('No such file or directory'))
+  if (complaint !== undefined) throw new Error(complaint)
 }
 
 /** To a thousand partitions, a few records to each at a time. */
