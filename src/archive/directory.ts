@@ -1,4 +1,5 @@
 /** What an object in the store has: its directory, by one request for its end, or two where it knows of very many producers. */
+import { TidelogError } from '../base/errors.ts'
 import { flattenRope } from '../base/rope.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { type ObjectPart, objectTailBytes, readDirectory, readFooter } from './object-format.ts'
@@ -19,4 +20,9 @@ export async function loadDirectory(store: Pick<ObjectStore, 'get'>, key: string
   const directory =
     at >= 0 ? tail.subarray(at, at + length) : flattenRope((await store.get(key, { from, length })).bytes)
   return { size, parts: readDirectory(directory, footer, key) }
+}
+
+/** The object itself is wrong, or gone; not the store. */
+export function isOfObject(error: unknown): boolean {
+  return error instanceof TidelogError && ['CORRUPT', 'FORMAT', 'STORE_MISSING'].includes(error.code)
 }

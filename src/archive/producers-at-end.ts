@@ -5,11 +5,11 @@
  * The last object of a segment has all of them, each before it those that wrote in it; so it is read from the end backwards. Later batches may
  * be lost with the disk, and so every producer may go on with a gap.
  */
-import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import type { ArchivedRange } from '../chain/segment.ts'
 import { toProducers } from '../log/producer-table.ts'
 import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers.ts'
+import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
 
 /** A segment of a GiB has sixteen. What lies further back is too old for a retry, and read only for a transaction that began there. */
@@ -51,8 +51,7 @@ async function partsOrNone(range: ArchivedRange, partsOf: (range: ArchivedRange)
   try {
     return await partsOf(range)
   } catch (error) {
-    const isOfObject = error instanceof TidelogError && ['CORRUPT', 'FORMAT', 'STORE_MISSING'].includes(error.code)
-    if (isOfObject) return []
+    if (isOfObject(error)) return []
     throw error
   }
 }

@@ -24,8 +24,3 @@ export async function directoryOf(
   }
   return { key, part }
 }
-
-/** The object itself is wrong, or gone; not the store. */
-export function isOfObject(error: unknown): boolean {
-  return error instanceof TidelogError && ['CORRUPT', 'FORMAT', 'STORE_MISSING'].includes(error.code)
-}

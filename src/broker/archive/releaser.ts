@@ -5,6 +5,8 @@
  *
  * The newest sealed segment stays: its seal file has the producers with which the open one begins.
  */
+
+import { isOfObject } from '../../archive/directory.ts'
 import {
   archivedBytes,
   isArchived,
@@ -15,7 +17,7 @@ import {
 import { isStoreError } from '../../io/object-store.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import type { SegmentFacts, Topic } from '../storage.ts'
-import { directoryOf, isOfObject, type NamedObject } from './named-object.ts'
+import { directoryOf, type NamedObject } from './named-object.ts'
 import { type ArchiveParts, type ArchiveTask, decided, isAsBefore, type MetadataCopiesView } from './parts.ts'
 
 export class Releaser implements ArchiveTask {

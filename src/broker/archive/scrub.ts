@@ -5,6 +5,7 @@
  * What others have found suspect does not wait for its turn.
  */
 import { type ArchivedPart, archivedPart, isSoundBlock, type PlacedBlock } from '../../archive/archived-part.ts'
+import { isOfObject } from '../../archive/directory.ts'
 import type { ObjectPart } from '../../archive/object-format.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
@@ -12,7 +13,7 @@ import type { ArchivedRange } from '../../chain/segment.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { mend } from './mend.ts'
 import type { MetadataCopies } from './metadata-copies.ts'
-import { directoryOf, isOfObject, type NamedObject } from './named-object.ts'
+import { directoryOf, type NamedObject } from './named-object.ts'
 import { ObjectPuts } from './object-puts.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
 
