@@ -22,6 +22,7 @@ import { sleep } from '../src/io/clock.ts'
 import type { ObjectStore } from '../src/io/object-store.ts'
 import { nodeClock } from '../src/server/machine/clock.ts'
 import { nodeDisk } from '../src/server/machine/disk.ts'
+import { useFastSums } from '../src/server/machine/fast-sums.ts'
 import { nodeRandom } from '../src/server/machine/random.ts'
 import { openStore } from '../src/server/store/open.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
@@ -130,6 +131,7 @@ function sumUp(what: string, all: readonly Round[]): void {
 }
 
 printMachine()
+await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 await using dir = await tempDir()
 await using s3 = values.s3 ? await S3Server.start(`${dir.path}/s3`) : null
 const opened = await openStore(s3?.storeUrl() ?? `${dir.path}/store`, s3Environment)

@@ -9,10 +9,17 @@ const slices = 16
 const shortInputBytesMax = 300
 
 const tables = buildTables()
-const crc32cLong = nativeCrc32c() ?? crc32cShort
+let crc32cLong: Crc32c = nativeCrc32c() ?? crc32cShort
+
+export type Crc32c = (bytes: Uint8Array, previous: number) => number
+
+/** A faster routine for the same sums, which somebody has tried on this machine. */
+export function sumLongWith(routine: Crc32c): void {
+  crc32cLong = routine
+}
 
 /** Null where its package has no build for this machine, or was installed without one. */
-function nativeCrc32c(): typeof crc32cShort | null {
+function nativeCrc32c(): Crc32c | null {
   try {
     return (createRequire(import.meta.url)('@node-rs/crc32') as typeof import('@node-rs/crc32')).crc32c
   } catch {

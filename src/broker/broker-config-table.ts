@@ -390,6 +390,12 @@ const otherConfigs = [
     doc: 'Whether members of a cluster write large runs of batches once, straight to their segment files, as a node by itself does. New, and off until it has been through more: with it three nodes on one machine took 123 MB/s for 80 (2026-12-24).',
   },
   {
+    name: 'tidelog.checksums.add.on',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether checksums are computed by an add-on in C, which is compiled after the first start and is three times as fast. Linux on x86-64, and where there is a C compiler.',
+  },
+  {
     name: 'tidelog.fetch.sendfile',
     type: 'boolean',
     default: 'false',

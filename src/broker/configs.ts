@@ -45,6 +45,7 @@ export interface BrokerSettings {
   readonly fetchBytesMax: number
   readonly fetchWaitMsMax: number
   readonly fetchSendsFiles: boolean
+  readonly sumsByAddOn: boolean
   readonly fetchSessionsMax: number
   readonly retentionCheckIntervalMs: number
   readonly producerIdExpirationMs: number
@@ -310,6 +311,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       fetchBytesMax: number('fetch.max.bytes'),
       fetchWaitMsMax: number('tidelog.fetch.wait.max.ms'),
       fetchSendsFiles: flag('tidelog.fetch.sendfile'),
+      sumsByAddOn: flag('tidelog.checksums.add.on'),
       fetchSessionsMax: number('max.incremental.fetch.session.cache.slots'),
       retentionCheckIntervalMs: number('log.retention.check.interval.ms'),
       producerIdExpirationMs: number('producer.id.expiration.ms'),

@@ -13,6 +13,7 @@ import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
 import type { Authenticator } from '../security/authentication.ts'
+import { AddOns } from './add-ons.ts'
 import { type Address, addressText, isLoopback } from './address.ts'
 import { asError, Backend, type BackendOptions } from './backend.ts'
 import { isTaken } from './bind.ts'
@@ -27,7 +28,6 @@ import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
 import { HttpServer } from './http/server.ts'
 import { KafkaDoors } from './kafka-doors.ts'
-import { Lending } from './lending.ts'
 import { loadInSteps } from './load-in-steps.ts'
 import { type Logger, RateLimitedLog } from './log.ts'
 import { LoginLog } from './login-log.ts'
@@ -182,11 +182,11 @@ export class Server implements AsyncDisposable {
         { component: 'storage' },
         'the journal goes through the page cache, as this file system or the memory of this process allows no direct writes: producing takes more CPU',
       )
-    // A broker inside a program may be put away while clients read.
-    const mayLend = settings.broker.settings.fetchSendsFiles && inside === undefined
-    const lending = mayLend ? new Lending(log.child({ component: 'storage' })) : null
-    if (lending !== null) opening.defer(() => lending.close())
-    const lent = lending?.files ?? null
+    // A broker inside a program may be put away while clients read, and compiles nothing there.
+    const addOns =
+      inside === undefined ? new AddOns(settings.broker.settings, log.child({ component: 'storage' })) : null
+    if (addOns !== null) opening.defer(() => addOns.close())
+    const lent = addOns?.lent ?? null
     let disk = inside?.disk ?? nodeDisk(settings.dataDir, { onUnsyncedFolders, onCachedWrites, lent })
     const onWait = (until: string | null) => health.waiting(until)
     if (store !== null && inside?.disk === undefined) {
@@ -312,7 +312,7 @@ export class Server implements AsyncDisposable {
     health.watchCluster(clusterProblems(() => backend.engine))
     health.watchStore(() => backend.engine.archive?.problem ?? null)
     health.ready()
-    lending?.begin()
+    addOns?.begin()
     const stopping = () => {
       health.stopping()
       http?.stop()

@@ -5,6 +5,7 @@ import type { NewSegmentEnd, RoundStart } from '../../io/compaction.ts'
 import { Round, Sum } from '../../log/compaction/round-work.ts'
 import { compress } from '../compress.ts'
 import { decompress } from '../decompress.ts'
+import { inheritFastSums } from './fast-sums.ts'
 import { answerJobs } from './worker-port.ts'
 
 export type Job =
@@ -21,6 +22,7 @@ type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>
  */
 const niceness = 5
 if (process.platform === 'linux') setPriority(niceness)
+inheritFastSums()
 
 const works = new Map<number, Methods>()
 
