@@ -22,7 +22,7 @@ import { S3Server, s3Environment } from '../test/support/s3-server.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine, watchIdle } from './machine.ts'
-import { buildPaced, describeLatency, type Sample } from './pace.ts'
+import { buildPaced, describeLatency, describeP99Ratio, type Paced, type Sample } from './pace.ts'
 import { makeIdle, putAhead } from './process.ts'
 import { readPartition } from './read-partition.ts'
 
@@ -43,6 +43,7 @@ const batch = buildBatch(Array.from({ length: 10 }, () => ({ value: 'x'.repeat(1
 /** Of what waits for its upload: producers go on when there is less. */
 const waitingBytesMax = 2e9
 const pace = { rate: 500, seconds: 5 }
+const rollMs = 5_000
 const readersStartMs = 1_000
 const steadyBytesPerSecond = 10e6
 /** Each of those who read old records beside a producer: at their fastest they, and the S3 server, would take both CPUs for themselves. */
@@ -91,18 +92,20 @@ async function fill(tidelog: Tidelog, topicsPath: string): Promise<number> {
   return diskBytes
 }
 
-/** Four who read old records, in a program of their own. `stop` tells how many bytes they got. */
-async function startReaders(port: number): Promise<{ readonly stop: () => Promise<number> }> {
-  const program = join(import.meta.dirname, 'read-partition.ts')
-  const args = [program, port, 'history', partitions, readerBytesPerSecond].map(String)
-  const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+/** Reads old records, in a program of its own. `stop` tells how many bytes it got. */
+async function startReading(
+  program: string,
+  ...words: readonly (string | number)[]
+): Promise<{ readonly stop: () => Promise<number> }> {
+  const args = [join(import.meta.dirname, program), ...words.map(String)]
+  const env = { ...process.env, ...s3Environment }
+  const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'], env })
   let printed = ''
   child.stdout.setEncoding('utf8').on('data', text => {
     printed += text
   })
   const closed = once(child, 'close')
   makeIdle(child.pid as number)
-  await sleep(readersStartMs)
   return {
     stop: async () => {
       child.stdin.end()
@@ -128,7 +131,7 @@ await using s3 = await S3Server.start(join(elsewhere?.path ?? dir.path, 's3'))
 makeIdle(s3.pid)
 await using paced = await buildPaced()
 const dataDir = join(dir.path, 'data')
-const set = { 'tidelog.store.roll.ms': 5_000, 'remote.log.manager.task.interval.ms': 100 }
+const set = { 'tidelog.store.roll.ms': rollMs, 'remote.log.manager.task.interval.ms': 100 }
 const retention = { 'log.retention.check.interval.ms': 1_000, 'log.segment.delete.delay.ms': 1_000 }
 const options = {
   ...{ dataDir, httpPort: 0, env: s3Environment, flags: ['--store', s3.storeUrl()] },
@@ -147,7 +150,8 @@ let tidelog = await startTimed('an empty node')
   await using client = await KafkaClient.connect(tidelog.port)
   await client.createTopic('history', partitions, tiered)
   await client.createTopic('late', 1, tiered)
-  await client.createTopic('plain')
+  // Its segments end and go as often.
+  await client.createTopic('plain', 1, { 'segment.ms': rollMs, 'retention.bytes': tiered['local.retention.bytes'] })
   await client.createTopic('paced')
 }
 const beganMs = performance.now()
@@ -159,31 +163,7 @@ console.log(
 await tidelog.stop()
 tidelog = await startTimed(`with ${values.gigabytes} GB in the store`)
 
-if (paced !== null) {
-  // Both times as much is produced beside it: to a topic of the disk, then to one that goes to the store, with four who read old records.
-  const samples: Record<'alone' | 'beside', Sample[]> = { alone: [], beside: [] }
-  let bytes = 0
-  const idleShare = watchIdle()
-  for (let pair = 0; pair < pairs; pair++) {
-    for (const when of ['alone', 'beside'] as const) {
-      const ended = new AbortController()
-      const producing = produceSteadily(tidelog, when === 'alone' ? 'plain' : 'late', ended.signal)
-      const readers = when === 'alone' ? null : await startReaders(tidelog.port)
-      const found = await paced.produce(pace, tidelog.port, 'paced', 100)
-      ended.abort()
-      bytes += (await readers?.stop()) ?? 0
-      await producing
-      samples[when].push(...found)
-      console.log(`  ${when.padEnd(6)}  ${describeLatency(found)}`)
-    }
-  }
-  const rate = (bytes / 1e6 / pace.seconds / pairs).toFixed(0)
-  console.log(`CPUs idle for ${(idleShare() * 100).toFixed(0)} %`)
-  console.log(`a record alone:  ${describeLatency(samples.alone)}  (ms)`)
-  console.log(
-    `beside uploads and four readers (${rate} MB/s):\n                 ${describeLatency(samples.beside)}  (ms)`,
-  )
-}
+if (paced !== null) await measureLatency(paced)
 if (values.only === 'latency') await end()
 
 const readBeganMs = performance.now()
@@ -196,6 +176,49 @@ await rm(dataDir, { recursive: true })
 tidelog = await startTimed('a lost disk', ['--restore', '--take-over'])
 console.log(/topic history is back[^"]*/.exec(tidelog.stderr)?.[0])
 await end()
+
+/**
+ * As much is produced beside the single records each time: to a topic of the disk; the same while a bare loop gives the store its work; and to one
+ * that goes to the store, with four who read old records. The last two differ by tidelog's share.
+ */
+async function measureLatency(paced: Paced): Promise<void> {
+  const putBytes = (steadyBytesPerSecond * rollMs) / 1000
+  const bareLoop = [s3.storeUrl(), partitions * readerBytesPerSecond, steadyBytesPerSecond, putBytes]
+  const ways = [
+    { name: 'alone', topic: 'plain', start: () => null },
+    { name: 'beside a bare loop', topic: 'plain', start: () => startReading('store-load.ts', ...bareLoop) },
+    {
+      name: 'beside uploads and readers',
+      topic: 'late',
+      start: () => startReading('read-partition.ts', tidelog.port, 'history', partitions, readerBytesPerSecond),
+    },
+  ].map(way => ({ ...way, turns: [] as Sample[][], bytes: 0 }))
+  const idleShare = watchIdle()
+  // The first round warms up.
+  for (let round = 0; round <= pairs; round++) {
+    for (const way of ways) {
+      const ended = new AbortController()
+      const producing = produceSteadily(tidelog, way.topic, ended.signal)
+      const reading = await way.start()
+      await sleep(readersStartMs)
+      const found = await paced.produce(pace, tidelog.port, 'paced', 100)
+      ended.abort()
+      const bytes = (await reading?.stop()) ?? 0
+      await producing
+      if (round === 0) continue
+      way.bytes += bytes
+      way.turns.push(found)
+      console.log(`  ${way.name.padEnd(26)}  ${describeLatency(found)}`)
+    }
+  }
+  console.log(`CPUs idle for ${(idleShare() * 100).toFixed(0)} %; a record, in ms:`)
+  for (const { name, turns, bytes } of ways) {
+    const rate = bytes / 1e6 / (pace.seconds + readersStartMs / 1000) / pairs
+    console.log(`${name.padEnd(28)}  ${describeLatency(turns.flat())}  (${rate.toFixed(0)} MB/s read)`)
+  }
+  const ours = ways.at(-1)?.turns ?? []
+  for (const { name, turns } of ways.slice(0, -1)) console.log(`p99, of that ${name}: ${describeP99Ratio(ours, turns)}`)
+}
 
 /** An exit leaves out what is disposed of at the end. */
 async function end(): Promise<never> {

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { Prng } from '../src/base/prng.ts'
 import { flattenRope, ropeOf } from '../src/base/rope.ts'
 import { percentilesOf } from '../src/cli/percentiles.ts'
 import { apis } from '../src/wire/api-keys.ts'
@@ -124,6 +125,21 @@ function produceRequest(topic: string, valueBytes: number): Buffer {
 
 export function p99(samples: readonly Sample[]): number {
   return percentilesOf(samples.map(({ tookMs }) => tookMs))?.p99 ?? Number.NaN
+}
+
+const redraws = 400
+
+/**
+ * The p99 of all turns of one kind as a multiple of that of the other kind, with which they alternated; and where nine in ten such ratios lie when
+ * as many pairs are drawn by chance from those. Stalls come in bunches, so turns are drawn and not records.
+ */
+export function describeP99Ratio(turns: readonly Sample[][], others: readonly Sample[][]): string {
+  const prng = new Prng(1)
+  const ratioOf = (pairs: readonly number[]) =>
+    p99(pairs.flatMap(i => turns[i] ?? [])) / p99(pairs.flatMap(i => others[i] ?? []))
+  const drawn = Float64Array.from({ length: redraws }, () => ratioOf(turns.map(() => prng.between(0, turns.length))))
+  const [low, high] = [0.05, 0.95].map(share => drawn.sort()[Math.floor(share * redraws)]?.toFixed(2))
+  return `${ratioOf([...turns.keys()]).toFixed(2)} times (${low} to ${high})`
 }
 
 export function describeLatency(samples: readonly Sample[]): string {

@@ -13,6 +13,7 @@ import { isAligned, lengthOf, openDirect, writeDirect } from './direct-writes.ts
 import { syncFolder } from './folder-sync.ts'
 import { cutBytes, type LentFiles, type SendFile } from './lent-files.ts'
 import { OneATurn } from './one-a-turn.ts'
+import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
 
 /** What one `writev` takes at most (Linux's and macOS's IOV_MAX). */
@@ -192,6 +193,7 @@ class NodeFile implements DiskFile {
   async writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
     this.#openDescriptor()
     this.#waiters.note()
+    noteSyncedWrite(lengthOf(chunks))
     this.#cold.forgetFrom(position)
     if (writesSynced) this.#synced ??= openSynced(this.#path, this.#onCached)
     const synced = await this.#synced

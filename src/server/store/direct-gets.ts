@@ -11,6 +11,7 @@ import { connect as connectPlain, isIP, type Socket } from 'node:net'
 import { connect as connectSecure } from 'node:tls'
 import type { BufferPool, PooledBuffer } from '../../base/buffer-pool.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
+import { areSingleRecordsAwaited, bulkPieceBytes, smallPieceBytes } from '../machine/single-records.ts'
 import { sharedReads } from '../shared-reads.ts'
 import { failureOf } from './s3-errors.ts'
 
@@ -104,6 +105,8 @@ class Connection {
   /** Of `#memory`: the piece that is being filled, and how far. */
   #piece = 0
   #filled = 0
+  /** Read since others had their last turn. */
+  #turnBytes = 0
   #restTimer: Timer | null = null
   #onGone = () => {}
 
@@ -111,7 +114,7 @@ class Connection {
     const isSecure = protocol === 'https:'
     const host = hostname.replace(/^\[|\]$/g, '')
     const onread = sharedReads(
-      () => this.#room(),
+      () => this.#room()?.subarray(0, bulkPieceBytes()) ?? null,
       () => this.#socket,
     )
     const address = { host, port: Number(port) || (isSecure ? 443 : 80), noDelay: true, onread }
@@ -169,6 +172,15 @@ class Connection {
     if (this.#expected === null) this.end()
     else if (this.#headers === null) this.#takeHead(this.#expected, bytes)
     else this.#place(this.#expected, this.#headers, bytes)
+    this.#turnBytes += bytes.length
+    if (this.#turnBytes >= smallPieceBytes && areSingleRecordsAwaited()) this.#letOthersGo()
+  }
+
+  /** Left to itself, the event loop reads a socket 32 times in a row, if that has so much. */
+  #letOthersGo(): void {
+    this.#turnBytes = 0
+    this.#socket.pause()
+    setImmediate(() => this.#socket.resume())
   }
 
   #takeHead(expected: Expected, bytes: Buffer): void {

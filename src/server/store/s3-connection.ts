@@ -11,6 +11,7 @@ import { BufferPool, type PooledBuffer } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
+import { isLong, sendLong } from '../long-answers.ts'
 import type { CredentialSource, Credentials } from './credentials.ts'
 import { DirectGets } from './direct-gets.ts'
 import { failureOf } from './s3-errors.ts'
@@ -150,8 +151,12 @@ export class S3Connection {
 
 export const isGood = (status: number) => status >= 200 && status < 300
 
-/** All chunks at once: they are in memory already, and the system takes them as it can. */
+/** Where that fails, the request says why. */
 function sendBody(sent: http.ClientRequest, body: Rope): void {
+  if (isLong(body)) {
+    void sendLong(sent, body, () => {}).then(isSent => isSent && sent.end())
+    return
+  }
   sent.cork()
   for (const chunk of body.chunks) sent.write(chunk)
   sent.end()
