@@ -100,6 +100,7 @@ async function startReading(
   const args = [join(import.meta.dirname, program), ...words.map(String)]
   const env = { ...process.env, ...s3Environment }
   const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'], env })
+  await once(child.stdout, 'data')
   let printed = ''
   child.stdout.setEncoding('utf8').on('data', text => {
     printed += text

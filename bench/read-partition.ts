@@ -1,6 +1,6 @@
 /**
- * A consumer of one partition of a topic, from its beginning. As a program it reads several at a pace until its input ends, and prints how many
- * bytes those were: beside a broker it can then be given a priority of its own.
+ * A consumer of one partition of a topic, from its beginning. As a program it reads several at a pace until its input ends, and prints a line when it begins,
+ * then how many bytes those were: beside a broker it can then be given a priority of its own.
  *
  *   read-partition.ts PORT TOPIC PARTITIONS BYTES-PER-SECOND
  */
@@ -48,6 +48,7 @@ if (process.argv[1] === import.meta.filename) {
   const [port, topic, partitions, bytesPerSecond] = process.argv.slice(2)
   const ended = new AbortController()
   process.stdin.resume().on('end', () => ended.abort())
+  console.log('ready')
   const options = { signal: ended.signal, bytesPerSecond: Number(bytesPerSecond) }
   const readers = Array.from({ length: Number(partitions) }, (_, i) =>
     readPartition(Number(port), topic as string, i, options),

@@ -1,6 +1,6 @@
 /**
  * What a store and the machine have to do for a broker's uploads and readers, without the broker: a bare loop of the same gets and puts at the
- * same pace, until its input ends. Prints how many bytes it got.
+ * same pace, until its input ends. Prints a line when it begins, and then how many bytes it got.
  *
  *   store-load.ts STORE-URL GOT-BYTES-PER-SECOND PUT-BYTES-PER-SECOND PUT-BYTES
  */
@@ -23,6 +23,7 @@ for await (const { entries } of pagesOf(store, '')) {
 const body = ropeOf(Buffer.alloc(putBytes, 'x'))
 const sum = crc32cOfRope(body, 0, body.length)
 let got = 0
+console.log('ready')
 process.stdin.resume().on('end', () => {
   console.log(got)
   process.exit()

@@ -18,6 +18,7 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 import type { SentRope } from '../wire/records-in-file.ts'
 import { type Access, allowAll } from './access.ts'
 import { AclAccess } from './acl-access.ts'
+import { uploadOrderHandler } from './archive/upload-orders.ts'
 import { backupHandlers } from './backup-api.ts'
 import { TopicNews } from './catch-up.ts'
 import { ClientQuotas } from './client-quotas.ts'
@@ -284,6 +285,7 @@ export class Broker implements AsyncDisposable {
       ...(this.#takes?.handlers ?? []),
       ...copyHandlers(storage),
       ...stagingHandlers(storage),
+      uploadOrderHandler(() => storage.archive?.uploader),
       factsHandler(storage, this.#recordTimes),
       viewGroupHandler(this.ownOverview()),
     ]

@@ -22,6 +22,7 @@ export const peerKeys = {
   listBackup: 20_013,
   readBackup: 20_014,
   endBackup: 20_015,
+  orderUploads: 20_016,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

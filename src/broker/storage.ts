@@ -16,6 +16,7 @@ import type { TransactionPart } from '../wire/control-batch.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { BatchHeader } from '../wire/record-batch.ts'
 import type { Body, Draft } from '../wire/schema.ts'
+import type { Uploader } from './archive/uploader.ts'
 import type { ReceivedCopies } from './compaction/received-copies.ts'
 import type { SecurityStore } from './security-store.ts'
 import type { Sweeping } from './sweep-store.ts'
@@ -81,6 +82,8 @@ export interface Storage {
   readElsewhere?(others: OtherCopies): void
   /** What other nodes bring here that they have compacted. */
   readonly compactor?: { readonly received: ReceivedCopies }
+  /** Who is told by the controller what to bring into the object store; null where there is none. */
+  readonly archive?: { readonly uploader: Pick<Uploader, 'order' | 'report'> } | null
   /** Left out where there can be neither an object store nor a restore. */
   readonly history?: History
   /** Left out where there is no disk. */
@@ -110,7 +113,7 @@ export type AskNode = <A extends Api>(
 
 /** Copies of segments on other nodes. Null where no holder gave anything in time. */
 export interface OtherCopies {
-  /** Left out where nothing is compacted. */
+  /** Left out where nothing is compacted or uploaded. */
   readonly ask?: AskNode
   /** Of the whole segment at `within`. */
   transactions(id: PartitionId, holders: readonly NodeId[], within: Offset): Promise<SegmentTransactions | null>

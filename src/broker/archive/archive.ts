@@ -29,6 +29,7 @@ import { Releaser } from './releaser.ts'
 import { Scrubber } from './scrub.ts'
 import { type StoreFigures, StoreMeter } from './store-meter.ts'
 import { Sweeper } from './sweep.ts'
+import { UploadOrders } from './upload-orders.ts'
 import { Uploader } from './uploader.ts'
 
 export interface ArchiveOptions extends Omit<ArchiveParts, 'storeFor' | 'life' | 'nextName' | 'nextMendingName'> {
@@ -52,6 +53,7 @@ export class Archive {
   /** Whoever uploads, releases or deletes asks them first. */
   readonly copies: MetadataCopies
   readonly sweeper: Sweeper
+  readonly uploader: Uploader
   readonly #options: ArchiveOptions
   readonly #life: Lifetime
   readonly #meter: StoreMeter
@@ -91,11 +93,13 @@ export class Archive {
       onDamage: damage => this.#tellDamage(damage),
     })
     this.sweeper = new Sweeper(this.parts, this.copies)
+    this.uploader = new Uploader(this.parts, {
+      isOpen: () => this.copies.isOpen,
+      onStored: (key, part) => this.reader.noteObject(key, [part]),
+    })
     this.#tasks = [
-      new Uploader(this.parts, {
-        isOpen: () => this.copies.isOpen,
-        onStored: (key, part) => this.reader.noteObject(key, [part]),
-      }),
+      new UploadOrders(this.parts, this.uploader),
+      this.uploader,
       new Releaser(this.parts, this.copies, named => scrubber.suspect(named)),
       new Leaver(this.parts),
       new Cleaner(this.parts, this.copies),

@@ -62,9 +62,9 @@ async function readAll(partition: PartitionStore): Promise<string[]> {
 }
 
 describe('the archive of a cluster', () => {
-  it('has each segment once, from the node that leads; then no disk needs it, and every node reads it', async () => {
+  it('has each segment once; then no disk needs it, and every node reads it', async () => {
     const store = new MemoryStore()
-    const { cluster, writeSegment, chain, partitionAt, leader } = await start(store)
+    const { cluster, writeSegment, chain, partitionAt } = await start(store)
     await using _ = cluster
     const names = ['a', 'b', 'c', 'd']
     for (const name of names) await writeSegment(name)
@@ -72,7 +72,6 @@ describe('the archive of a cluster', () => {
     await cluster.until('all are archived', () => chain().slice(0, 4).every(isArchived))
     const objects = [...store.objects.keys()].flatMap(key => parsePartitionKey(key)?.object ?? [])
     assert.equal(objects.length, 4)
-    assert.ok(objects.every(object => object.startsWith(`p${leader()}-`)))
     const expected = names.flatMap(name => [0, 1, 2].map(i => `${name} ${i}`))
     for (const node of [1, 2, 3]) {
       await cluster.until('it has heard of all', () => partitionAt(node).highWatermark === 12)
@@ -125,6 +124,60 @@ describe('the archive of a cluster', () => {
     assert.equal(uploads.size, 1, 'what the first one had uploaded is not uploaded again')
   })
 
+  for (const change of ['another node leads the partition', 'the controller is gone'] as const) {
+    it(`does not upload again what is on its way when ${change}`, async () => {
+      const store = new MemoryStore()
+      const { promise: held, resolve: letGo } = Promise.withResolvers<void>()
+      const uploads: string[] = []
+      store.before = async (request, key) => {
+        const { base, object = '' } = parsePartitionKey(key) ?? {}
+        if (request !== 'put' || base !== 0) return
+        uploads.push(object)
+        await held
+      }
+      const { cluster, writeSegment, chain, leader } = await start(store)
+      await using _ = cluster
+      await cluster.until('all vote', () => cluster.node(1).engine.quorum().voters.length === 3)
+      await writeSegment('a')
+      await cluster.until('it is on its way', () => uploads.length === 1)
+      const uploader = Number(/^p(\d+)-/.exec(uploads[0] as string)?.[1])
+      const other = (uploader === 1 ? 2 : 1) as NodeId
+      const { node } = cluster.node(uploader).engine
+      if (change === 'the controller is gone') {
+        if (node.leader !== other) cluster.node(node.leader as number).engine.node.transferLead(other)
+        await cluster.until('another is the controller', () => node.leader === other)
+        cluster.silent.add(other)
+        await cluster.until('there is a new one', () => node.leader !== null && node.leader !== other)
+      } else {
+        const replicas = [other, ...[1, 2, 3].filter(one => one !== other)]
+        const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas }] }]
+        await cluster.node(1).ask(apis.alterPartitionReassignments, 1, { topics, timeoutMs: 5000 })
+        await cluster.until('the other leads', () => leader() === other)
+      }
+      // Who has looked for that has seen the first one, too.
+      await writeSegment('b')
+      await cluster.until('the next is archived', () => chain(uploader).some(one => one.base === 3 && isArchived(one)))
+      letGo()
+      await cluster.until('the first is archived', () => chain(uploader).slice(0, 1).every(isArchived))
+      assert.equal(uploads.length, 1)
+    })
+  }
+
+  it('has the work of a busy partition done by all nodes that have it', async () => {
+    const store = new MemoryStore()
+    const { cluster, writeSegment, chain } = await start(store, 'false')
+    await using _ = cluster
+    for (let i = 0; i < 6; i++) await writeSegment('a')
+    const sealed = () => chain().filter(({ end, base }) => end !== null && end > base)
+    await cluster.until('all have all', () => sealed().filter(({ complete }) => complete?.length === 3).length === 6)
+    const { engine } = cluster.node(1)
+    const { id, version } = engine.topicByName('t') ?? assert.fail('the topic is there')
+    assert.equal(await engine.configureTopic(id, version, new Map([['remote.storage.enable', 'true']])), 'NONE')
+    await cluster.until('all are archived', () => sealed().every(isArchived))
+    const uploaders = [...store.objects.keys()].flatMap(key => parsePartitionKey(key)?.object.split('-')[0] ?? [])
+    assert.deepEqual(uploaders.sort(), ['p1', 'p1', 'p2', 'p2', 'p3', 'p3'])
+  })
+
   it('takes from another node what is damaged on the disk of the one that uploads', async () => {
     const { cluster, writeSegment, chain, leader, partitionAt } = await start(new MemoryStore(), 'false')
     await using _ = cluster
@@ -174,7 +227,11 @@ describe('the archive of a cluster', () => {
 
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const look = () => new Uploader({ ...parts, report }, { isOpen: () => true }).look()
+    const look = () => {
+      const uploader = new Uploader({ ...parts, report }, { isOpen: () => true })
+      uploader.order(log.copies.map(({ id }) => id))
+      return uploader.look()
+    }
     const archived = () => engine.node.metadata.partition({ topicId, index: 0 })?.chain[0]?.archive ?? []
     cluster.silent.add(2)
     await look()

@@ -11,7 +11,7 @@ import { untiering } from '../../cluster/commands.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../storage.ts'
 import { type ArchiveParts, type ArchiveTask, decided, isAsBefore } from './parts.ts'
-import { uploaderOf } from './upload-queue.ts'
+import { holdersOf } from './upload-queue.ts'
 
 export class Leaver implements ArchiveTask {
   readonly name = 'taking topics out of the object store'
@@ -63,7 +63,7 @@ export class Leaver implements ArchiveTask {
         segment.archive.length > 0 &&
         (segment.complete ?? []).length >= segment.ackQuorum &&
         !this.#kept.has(segment.id) &&
-        uploaderOf(metadata, record, segment) === nodeId &&
+        holdersOf(metadata, record, segment)[0] === nodeId &&
         isFlushed(segment.id),
     )
   }

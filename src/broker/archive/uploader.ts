@@ -4,7 +4,8 @@
  *
  *     batches from the archived end on → put → its end is read back → setArchived
  *
- * A name is used once, so what nobody came to note in the metadata is only in the way, until the sweep.
+ * A name is used once, so what nobody came to note in the metadata is only in the way, until the sweep. A node by itself uploads all; in a
+ * cluster each what it is ordered (`upload-orders.ts`).
  */
 import type { ObjectPart } from '../../archive/object-format.ts'
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -16,6 +17,7 @@ import { isClosed } from './lifetime.ts'
 import { ObjectPuts } from './object-puts.ts'
 import { type ArchiveParts, type ArchiveTask, decided } from './parts.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
+import { ordersMax, type UploadReport } from './upload-shares.ts'
 
 const uploadsMax = 3
 /** After a disk that did not give what it has, or a refusal; and after a store that did not keep what it got. */
@@ -40,6 +42,7 @@ export class Uploader implements ArchiveTask {
   readonly #parts: ArchiveParts
   readonly #hooks: UploadHooks
   readonly #puts: ObjectPuts
+  #ordered: ReadonlySet<SegmentId> = new Set()
   /** Segments that failed, until when. */
   readonly #postponed = new Map<SegmentId, number>()
   /** Segments that wait for other nodes, since when. */
@@ -52,6 +55,15 @@ export class Uploader implements ArchiveTask {
     this.#parts = parts
     this.#hooks = hooks
     this.#puts = new ObjectPuts(parts, 'upload')
+  }
+
+  /** In the place of all earlier orders. An upload that is under way goes on to the end of its object. */
+  order(segments: readonly SegmentId[]): void {
+    this.#ordered = new Set(segments)
+  }
+
+  get report(): UploadReport {
+    return { ordered: this.#ordered, postponed: new Set([...this.#postponed.keys()].slice(0, ordersMax)) }
   }
 
   /** Ends when nothing is due any more. */
@@ -94,9 +106,14 @@ export class Uploader implements ArchiveTask {
       if (now - sinceMs > 2 * silentMsMax) this.#unanswered.delete(segment)
     }
     return dueUploads(node().metadata, topics(), nodeId, (partition, id) => {
+      if (!this.#isOwn(id)) return false
       const copy = copies.logOf(partition).copies.find(one => one.id === id)
       return copy?.isFlushed === true && !this.#postponed.has(id)
     })
+  }
+
+  #isOwn(segment: SegmentId): boolean {
+    return this.#parts.node().isAlone || this.#ordered.has(segment)
   }
 
   async #tryUpload(upload: Upload, pool: BufferPool): Promise<void> {
@@ -124,7 +141,7 @@ export class Uploader implements ArchiveTask {
     const { copies, nextName } = this.#parts
     const { partition, topic } = upload
     const segment = this.#wanted(upload)
-    if (!copies.logOf(partition).copies.some(({ id }) => id === segment.id)) return
+    if (!copies.logOf(partition).copies.some(({ id }) => id === segment.id) || !this.#isOwn(segment.id)) return
     const place = { partition, segment, from: archivedEnd(segment), to: segment.end as Offset }
     const check = (_part: ObjectPart, isUnanswered: boolean) => {
       this.#wanted(upload)
