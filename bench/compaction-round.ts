@@ -10,6 +10,7 @@ import type { FilePiece } from '../src/io/compaction.ts'
 import { Round } from '../src/log/compaction/round-work.ts'
 import { compress } from '../src/server/compress.ts'
 import { decompress } from '../src/server/decompress.ts'
+import { useFastSums } from '../src/server/machine/fast-sums.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { writeInt64 } from '../src/wire/record-batch.ts'
 import { printMachine } from './machine.ts'
@@ -26,10 +27,11 @@ const [records, keys, bytes, batch] = [values.records, values.keys, values.bytes
   ...[number, number, number, number],
 ]
 const pieceBytes = 1 << 20
-const mapBytesMax = 1 << 30
+/** As in `compaction`. */
+const mapBytesMax = Math.max(128 << 20, keys * 20)
 
 /** Written again and again, each time for later offsets: these lie outside the checksum. */
-const blockRecords = Math.min(records, 1_000_000)
+const blockRecords = Math.min(records, Math.max(keys, 1_000_000))
 const prng = new Prng(1)
 const value = prng.bytes(bytes)
 const batches = Array.from({ length: blockRecords / batch }, () =>
@@ -62,11 +64,12 @@ function measure(what: string, run: () => void): void {
 }
 
 printMachine()
+await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 const end = records as Offset
 const round = new Round(
   {
     ...{ records, mapBytesMax, secret: prng.bytes(8), dirtyFrom: 0 as Offset },
-    ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [] },
+    ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [], producers: [] },
   },
   { compress, decompress },
 )

@@ -4,15 +4,18 @@
  *
  *     node bench/compaction.ts [--records 1000000] [--keys 100000] [--bytes 100] [--times 3] [--rate 500] [--without 4] [--ahead]
  *
- * `--records`, `--keys`: of each table; `--times`: tables. `--rate 0`: nobody produces meanwhile. `--without`: seconds without a round before each.
+ * `--records`, `--keys`: of each table; `--times`: tables. `--rate 0`: nobody produces meanwhile. `--without`: seconds without a round, half before each and half behind.
  * All keys fit into the memory for them (`log.cleaner.dedupe.buffer.size`), so that one round does it. `--ahead`: as in `latency`, whatever
  * else runs on the machine takes no processor from all this. Needs a C compiler.
  */
 import { execFileSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Prng } from '../src/base/prng.ts'
 import { RecordWalk } from '../src/log/compaction/record-walk.ts'
+import { folderOfPartition } from '../src/log/paths.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch, sealBatch } from '../src/wire/build-batch.ts'
 import { batchHeaderBytes } from '../src/wire/record-batch.ts'
@@ -20,7 +23,7 @@ import { KafkaClient } from '../test/support/kafka-client.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine, watchIdle } from './machine.ts'
-import { buildPaced, describeLatency, produceBeside, type Sample } from './pace.ts'
+import { buildPaced, describeLatency, describeP99Ratio, produceBeside, type Sample } from './pace.ts'
 import { cpuMs, putAhead, residentBytes } from './process.ts'
 
 const { values } = parseArgs({
@@ -67,11 +70,13 @@ await client.createTopic('pings')
 await metrics()
 
 const fillBeganMs = performance.now()
+const folders: string[] = []
 for (let i = 0; i < times; i++) {
-  await client.createTopic(tableOf(i), 1, {
+  const topicId = await client.createTopic(tableOf(i), 1, {
     ...{ 'cleanup.policy': 'delete', 'min.cleanable.dirty.ratio': '0.01' },
     ...{ 'segment.bytes': segmentBytes, 'file.delete.delay.ms': 0 },
   })
+  folders.push(join(dir.path, folderOfPartition(topicId, 0)))
   await fill(client, tableOf(i))
 }
 console.log(`${times} × ${records} records of ${keys} keys produced in ${secondsSince(fillBeganMs)} s`)
@@ -79,12 +84,14 @@ console.log(`${times} × ${records} records of ${keys} keys produced in ${second
 execFileSync('sync')
 await sleep(calmMs)
 
-let without: Sample[] = []
-let beside: Sample[] = []
+const without: Sample[][] = []
+const beside: Sample[][] = []
 const idleShare = watchIdle()
 let [residentMax, tookAllS] = [0, 0]
 for (let i = 0; i < times; i++) {
-  const before = await ping(Number(values.without))
+  const readS = readTwice(folders[i] as string)
+  await sleep(goneMs)
+  const before = await ping(Number(values.without) / 2)
   const beganMs = performance.now()
   const beganCpuMs = cpuMs(tidelog.pid)
   const looking = setInterval(() => {
@@ -97,17 +104,23 @@ for (let i = 0; i < times; i++) {
   tookAllS += tookS
   const cpuS = (cpuMs(tidelog.pid) - beganCpuMs) / 1000
   console.log(`\n${removed} went in ${tookS.toFixed(1)} s, ${cpuS.toFixed(1)} s of CPU`)
+  console.log(`to read its files twice takes ${readS.toFixed(1)} s, past the page cache and without a look at them`)
   if (rate > 0) {
+    await sleep(calmMs)
+    before.push(...(await ping(Number(values.without) / 2)))
     console.log(`without  ${describeLatency(before)}  (ms)\nbeside   ${describeLatency(meanwhile)}  (ms)`)
-    without = without.concat(before)
-    beside = beside.concat(meanwhile)
+    without.push(before)
+    beside.push(meanwhile)
   }
   if (i + 1 < times) await sleep(goneMs * 2)
 }
 console.log(`\nall: ${((records * times) / tookAllS / 1e6).toFixed(2)} million records/s`)
 console.log(`at most ${Math.round(residentMax / mib)} MiB resident`)
 console.log(`CPUs idle for ${(idleShare() * 100).toFixed(0)} %`)
-if (rate > 0) console.log(`without  ${describeLatency(without)}  (ms)\nbeside   ${describeLatency(beside)}  (ms)`)
+if (rate > 0) {
+  console.log(`without  ${describeLatency(without.flat())}  (ms)\nbeside   ${describeLatency(beside.flat())}  (ms)`)
+  console.log(`p99, of that without: ${describeP99Ratio(beside, without)}`)
+}
 console.log(`event loop late by ${lateness(await metrics())}`)
 await tidelog.stop()
 
@@ -121,6 +134,16 @@ function tableOf(i: number): string {
 
 function secondsSince(beganMs: number): string {
   return ((performance.now() - beganMs) / 1000).toFixed(1)
+}
+
+/** The disk's own pace: seconds for as much as a round reads. */
+function readTwice(folder: string): number {
+  const files = readdirSync(folder).filter(name => name.endsWith('.log'))
+  const beganMs = performance.now()
+  // The newest two are left alone.
+  for (const name of [...files.slice(0, -2), ...files.slice(0, -2)])
+    execFileSync('dd', [`if=${join(folder, name)}`, 'of=/dev/null', 'bs=2M', 'iflag=direct', 'status=none'])
+  return (performance.now() - beganMs) / 1000
 }
 
 /** Single records, each synced. */

@@ -160,7 +160,8 @@ export class ScriptProducer implements AsyncDisposable {
     const next = this.#sequences.get(partition) ?? 0
     const baseSequence = next + Number(options.get('sequence') ?? 0)
     const transactional = options.get('batch') !== 'plain'
-    const values = Array.from({ length: count }, (_, i) => ({ value: `${this.name}${this.#written + i + 1}` }))
+    const key = options.get('key') ?? null
+    const values = Array.from({ length: count }, (_, i) => ({ key, value: `${this.name}${this.#written + i + 1}` }))
     const batch = buildBatch(values, {
       ...this.#identity(options),
       baseSequence,

@@ -4,7 +4,7 @@ import { ManualClock } from '../sim/clock.ts'
 import { ShortTurns } from './short-turns.ts'
 
 describe('short turns', () => {
-  it('are a millisecond in all, however many have something to do, and each gets his', async () => {
+  it('are as long in all as that of the others was, up to a millisecond, and each gets his', async () => {
     const clock = new ManualClock()
     let nowMs = 0
     const turns = new ShortTurns({
@@ -26,10 +26,11 @@ describe('short turns', () => {
     while (byTurn.join('').length < 12) {
       await new Promise<void>(resolve => setImmediate(resolve))
       byTurn.push(done.splice(0).join(''))
+      nowMs += [0, 0.7][byTurn.length - 1] ?? 5
       clock.advance(0)
     }
     await all
-    assert.deepEqual(byTurn, ['abc', 'dab', 'cda', 'bcd'])
+    assert.deepEqual(byTurn, ['a', 'b', 'cd', 'abc', 'dab', 'cd'])
   })
 
   it('go on behind one that fails', async () => {

@@ -250,6 +250,7 @@ export class Partition implements PartitionStore {
       producerId: state.producerId,
       producerEpoch: state.epoch,
       lastSequence: newestBatch(state)?.lastSequence ?? -1,
+      end: newestBatch(state)?.end ?? null,
       lastTimestampMs: state.seenAtMs,
       coordinatorEpoch: state.coordinatorEpoch,
       transactionStart: state.transactionStart,

@@ -344,6 +344,8 @@ export interface ActiveProducer {
   readonly producerId: number
   readonly producerEpoch: number
   readonly lastSequence: number
+  /** Behind the batch that has it; null where there is none in this epoch. */
+  readonly end: Offset | null
   readonly lastTimestampMs: number
   /** Of the coordinator that ended its latest transaction; -1 where none has. */
   readonly coordinatorEpoch: number

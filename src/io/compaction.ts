@@ -28,6 +28,15 @@ export interface RoundStart {
   readonly deleteRetentionMs: number
   /** In order of their first offset. */
   readonly aborted: readonly AbortedTransaction[]
+  readonly producers: readonly LastOfProducer[]
+}
+
+/** Of a producer that the partition knows: its newest batch stays, if only as a header. */
+export interface LastOfProducer {
+  readonly producerId: number
+  readonly epoch: number
+  /** Behind its newest batch of records; null where it has sent none in this epoch. */
+  readonly end: Offset | null
 }
 
 export interface AbortedTransaction {
@@ -82,7 +91,7 @@ export interface RoundWork<Inherited> {
   /** The second pass begins. From `mappedEnd` on nothing is known. */
   startCleaning(mappedEnd: Offset): void
   startSegment(segment: NewSegmentStart): void
-  /** What the new segment's file goes on with. */
+  /** What the new segment's file goes on with, if anything. Its memory is used again for the next stretch but one. */
   clean(piece: FilePiece): Uint8Array
   /** `inherited`: what the seal has from those of the old segments. */
   endSegment(inherited: Inherited): NewSegmentEnd

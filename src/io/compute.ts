@@ -23,6 +23,8 @@ export interface Compute {
   compaction<Inherited>(start: RoundStart): Remote<RoundWork<Inherited>>
   /** Checks a segment's file, in the same way. */
   fileSum(): Remote<FileSum>
+  /** Memory that its threads see, and that begins at a page. Null, or left out, where there is none such. */
+  sharedPages?(bytes: number): Buffer | null
 }
 
 /** What a batch may unfold to, unless its topic takes messages that are larger still. */

@@ -36,6 +36,11 @@ export type OpenMode = 'read' | 'write' | 'create'
 export interface DiskFile {
   /** Reads up to `target.length` bytes; resolves to the count, short only at the end of the file. */
   read(target: Buffer, position: number): Promise<number>
+  /**
+   * As `read`, for who goes through a long file and will not be back soon: past the page cache where the system can, which takes a target and a
+   * position that begin at a page, and a length of whole pages. Left out where there is no such cache.
+   */
+  scan?(target: Buffer, position: number): Promise<number>
   /** Writes all chunks in order from `position`; short writes are finished by the implementation. */
   write(chunks: readonly Buffer[], position: number): Promise<void>
   /**

@@ -43,7 +43,7 @@ describe('background work on a disk', () => {
     assert.deepEqual(began, ['compaction at 0', 'backup at 2'])
   })
 
-  it('leaves the processors to producers for most of the time, too, and never rests for long', async () => {
+  it('leaves the processors to producers for half of the time, and never rests for long', async () => {
     const think = async (ms: number) => {
       await turns.think(async () => {
         if (isProducing) groups++
@@ -59,7 +59,7 @@ describe('background work on a disk', () => {
     const alone = think(1)
     await clock.run(10)
     await alone
-    assert.deepEqual(began, ['behind 1 ms at 4', 'behind 100 ms at 109', 'behind 1 ms at 401'])
+    assert.deepEqual(began, ['behind 1 ms at 2', 'behind 100 ms at 107', 'behind 1 ms at 401'])
   })
 
   it('gives the next his turn when one fails', async () => {

@@ -9,9 +9,11 @@ import type { LogStore } from './log-store.ts'
 export const pieceBytes = 256 << 10
 /** Rest for each millisecond of work: what is left of the disk for others is the larger part. */
 export const restPerWork = 3
+/** For reading and thinking, which leave a drive nothing to store before the next sync: half of the time is the producers'. */
+export const restPerLightWork = 1
 /** A disk that stood still once is not waited for again. */
 const restMsMax = 50
-/** Nor is a processor that others had: a thread's work on a piece takes less than a millisecond. */
+/** Nor is a processor that others had: a thread's work on a piece takes about a millisecond. */
 const threadRestMsMax = 5
 
 /** More than that would soon fill memory, were it written at ease. */
@@ -113,8 +115,8 @@ export class BackgroundTurns {
     return nowMs < this.#busyToMs
   }
 
-  /** Whoever takes it does not wait for the rest, but the next one does. */
-  async take<T>(work: () => Promise<T>): Promise<T> {
+  /** Whoever takes it does not wait for the rest, but the next one does. `perWork`: for each millisecond of work. */
+  async take<T>(work: () => Promise<T>, perWork = restPerWork): Promise<T> {
     const before = this.#last
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#last = promise
@@ -123,7 +125,7 @@ export class BackgroundTurns {
     try {
       return await work()
     } finally {
-      this.#rest(this.#clock.monotonicMs() - beganMs, resolve)
+      this.#rest((this.#clock.monotonicMs() - beganMs) * perWork, resolve)
     }
   }
 
@@ -135,12 +137,13 @@ export class BackgroundTurns {
     const beganMs = this.#clock.monotonicMs()
     const result = await work()
     const workMs = this.#clock.monotonicMs() - beganMs
-    if (workMs > 0 && this.isAnybodyWriting) await sleep(this.#clock, Math.min(workMs * restPerWork, threadRestMsMax))
+    if (workMs > 0 && this.isAnybodyWriting)
+      await sleep(this.#clock, Math.min(workMs * restPerLightWork, threadRestMsMax))
     return result
   }
 
-  #rest(workMs: number, done: () => void): void {
-    const restMs = this.isAnybodyWriting ? Math.min(workMs * restPerWork, restMsMax) : 0
+  #rest(earnedMs: number, done: () => void): void {
+    const restMs = this.isAnybodyWriting ? Math.min(earnedMs, restMsMax) : 0
     if (restMs > 0) this.#clock.setTimer(restMs, done)
     else done()
   }

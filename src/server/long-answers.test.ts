@@ -4,6 +4,7 @@ import * as net from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
 import { isLong, sendLong } from './long-answers.ts'
+import { noteSyncedWrite } from './machine/single-records.ts'
 
 describe('a long answer', () => {
   const answer = ropeOf(Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251)))
@@ -24,24 +25,30 @@ describe('a long answer', () => {
     server.close()
   })
 
-  it('comes whole, and is never given to the system as one', async () => {
-    const received: Buffer[] = []
-    client.on('data', chunk => received.push(chunk))
-    let moves = 0
-    let most = 0
-    const write = accepted.write.bind(accepted) as (...args: unknown[]) => boolean
-    accepted.write = (chunk: unknown, ...rest: unknown[]) => {
-      most = Math.max(most, accepted.writableLength + (chunk as Buffer).length)
-      return write(chunk, ...rest)
-    }
-    assert.equal(isLong(answer), true)
-    assert.equal(await sendLong(accepted, answer, () => moves++), true)
-    accepted.end()
-    await once(client, 'end')
-    assert.ok(Buffer.concat(received).equals(answer.chunks[0] as Buffer))
-    assert.equal(moves, Math.ceil(answer.length / most))
-    assert.ok(most <= 1 << 20, `${most}`)
-  })
+  for (const [beside, pieceBytes] of [
+    ['', 1 << 20],
+    [', beside single records', 256 << 10],
+  ] as const)
+    it(`comes whole, and is given to the system in pieces${beside}`, async t => {
+      t.mock.method(performance, 'now', () => 0)
+      if (beside !== '') noteSyncedWrite(512)
+      const received: Buffer[] = []
+      client.on('data', chunk => received.push(chunk))
+      let moves = 0
+      let most = 0
+      const write = accepted.write.bind(accepted) as (...args: unknown[]) => boolean
+      accepted.write = (chunk: unknown, ...rest: unknown[]) => {
+        most = Math.max(most, accepted.writableLength + (chunk as Buffer).length)
+        return write(chunk, ...rest)
+      }
+      assert.equal(isLong(answer), true)
+      assert.equal(await sendLong(accepted, answer, () => moves++), true)
+      accepted.end()
+      await once(client, 'end')
+      assert.ok(Buffer.concat(received).equals(answer.chunks[0] as Buffer))
+      assert.equal(moves, Math.ceil(answer.length / most))
+      assert.equal(most, pieceBytes)
+    })
 
   it('ends where the client is gone', async () => {
     client.pause()

@@ -480,7 +480,7 @@ export const mutants: readonly Mutant[] = [
     name: 'a record counts as replaced by itself',
     scenario: 'compaction',
     seedsMax: 10,
-    bug: edit('log/compaction/clean-batch.ts', 'offset >= map.get(', 'offset > map.get('),
+    bug: edit('log/compaction/clean-batch.ts', 'newest.has(offset)', 'newest.has(offset + 1)'),
   },
   {
     name: 'a tombstone goes in the first round',

@@ -1,10 +1,14 @@
 /** A compacted topic, by a real process and real clients: what is left is what Apache Kafka leaves, and nobody stands still at a gap. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { Kafka, logLevel } from 'kafkajs'
 import { compactionFile, playCompaction } from '../../conformance/apache-kafka/compaction.ts'
+import { emptiedBatchesFile, playEmptying } from '../../conformance/apache-kafka/emptied-batches.ts'
+import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
@@ -107,3 +111,30 @@ async function readWithKafkajs(address: string, topic: string, count: number): P
   }
   return found
 }
+
+test('the same batches of producers stay as in Apache Kafka, emptied or not, and their sequences go on after a restart', async () => {
+  await using dir = await tempDir()
+  const options = { dataDir: dir.path, set: { ...set, 'log.segment.delete.delay.ms': 0 } }
+  await using first = await Tidelog.start(options)
+  await using client = await KafkaClient.connect(first.port)
+  const { batches, nudge } = await playEmptying(client, topicId => join(dir.path, 'topics', `${topicId}-0`))
+  const recorded = JSON.parse(readFileSync(emptiedBatchesFile, 'utf8')) as string[]
+  const rounds = () => first.logged('info').filter(line => line.includes('"records"')).length
+  // Also after more rounds than a marker takes to go.
+  const isAsRecorded = () => nudge().then(() => rounds() >= 6 && isDeepStrictEqual(batches(), recorded))
+  await eventually(60_000, 'what Kafka leaves', isAsRecorded).catch(() => assert.deepEqual(batches(), recorded))
+  const producersAt = async (one: KafkaClient) => {
+    const { topics } = await one.call(apis.describeProducers, 0, {
+      topics: [{ name: 'emptied', partitionIndexes: [0] }],
+    })
+    return topics[0]?.partitions[0]?.activeProducers.map(({ producerId, lastSequence }) => [producerId, lastSequence])
+  }
+  const before = await producersAt(client)
+  assert.equal(before?.length, 6)
+  await first.kill()
+  await using second = await Tidelog.start(options)
+  await using later = await KafkaClient.connect(second.port)
+  assert.deepEqual(await producersAt(later), before)
+  const read = await later.readAll('emptied', 0)
+  assert.ok(read.length > 0 && read.every(({ records }) => records.length > 0), 'clients are given no empty batch')
+})

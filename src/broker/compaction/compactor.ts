@@ -199,6 +199,9 @@ export class Compactor {
         indexIntervalBytes,
         deleteRetentionMs,
         aborted: await partition.abortedIn(plan.segments[0]?.base as Offset, end),
+        producers: partition
+          .producers()
+          .map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end })),
         check: () => this.#check(partition),
         takeId: () => this.#takeId(plan, segmentBytes),
         replace: made => this.#replace(id, made, () => this.#check(partition)),

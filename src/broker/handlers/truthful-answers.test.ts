@@ -163,6 +163,7 @@ test('DescribeProducers tells the producers that a partition remembers', async (
     {
       producerId: 7,
       producerEpoch: 1,
+      end: null,
       lastSequence: 41,
       lastTimestampMs: 99,
       coordinatorEpoch: -1,

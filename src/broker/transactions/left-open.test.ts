@@ -30,7 +30,7 @@ class Scene {
     await this.partition(index).append({ header: readBatchHeaderOfRope(bytes)!, bytes }, -1)
     const transactionStart = (this.partition(index).highWatermark - 1) as Offset
     const known = { lastSequence: 0, lastTimestampMs: baseTimestamp, coordinatorEpoch: -1, transactionStart }
-    this.partition(index).active.push({ producerId, producerEpoch, ...known })
+    this.partition(index).active.push({ producerId, producerEpoch, end: null, ...known })
   }
 
   async pass(ms: number): Promise<void> {

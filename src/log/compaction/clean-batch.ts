@@ -16,6 +16,8 @@ import {
   noTimestamp,
 } from '../../wire/record-batch.ts'
 import { WireWriter } from '../../wire/writer.ts'
+import { endOf } from '../read.ts'
+import type { NewestOffsets } from './newest-offsets.ts'
 import { keysAtOnce, type OffsetMap } from './offset-map.ts'
 import { RecordWalk } from './record-walk.ts'
 import { isControl, type Transactions } from './transactions.ts'
@@ -23,6 +25,8 @@ import { isControl, type Transactions } from './transactions.ts'
 /** What a round goes by. */
 export interface CleanRules {
   readonly map: OffsetMap
+  /** What the map comes to, where every batch of the first pass was as it should be. */
+  readonly newest: NewestOffsets | null
   /** From here on the map knows nothing: all records stay. */
   readonly mappedEnd: Offset
   readonly nowMs: number
@@ -73,18 +77,30 @@ const scout = new RecordWalk(Buffer.alloc(0))
 /** Of the keys that `mapKeys` has noted. */
 const offsets = new Float64Array(keysAtOnce)
 
-/** Notes the keys of a batch from `from` on. The offset of the first record for which there was no room; null: all are noted. */
-export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, from: Offset): Offset | null {
+export interface MappedBatch {
+  /** The first record for which there was no room; null: all are noted. */
+  readonly fullAt: Offset | null
+  /** Its records do not decode to the end, or their offsets are not the batch's in rising order. */
+  readonly isOdd: boolean
+}
+
+/** Notes the keys of a batch from `from` on. */
+export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, from: Offset): MappedBatch {
   const { bytes } = records
+  const { baseOffset, recordCount } = header
+  let isOdd = false
+  let lastDelta = -1
   walk.restart(bytes, records.from, records.to)
-  for (let i = 0; i < header.recordCount; ) {
-    const end = Math.min(i + keysAtOnce, header.recordCount)
+  for (let i = 0; i < recordCount; ) {
+    const end = Math.min(i + keysAtOnce, recordCount)
     let count = 0
     map.restart()
     try {
       for (; i < end; i++) {
         walk.next()
-        const offset = header.baseOffset + walk.offsetDelta
+        isOdd ||= !(walk.offsetDelta > lastDelta)
+        lastDelta = walk.offsetDelta
+        const offset = baseOffset + lastDelta
         if (walk.keyFrom < 0 || offset < from) continue
         map.note(bytes, walk.keyFrom, walk.keyTo)
         offsets[count++] = offset
@@ -92,12 +108,15 @@ export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, f
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
       // What came before counts.
-      i = header.recordCount
+      i = recordCount
+      isOdd = true
     }
+    isOdd ||= lastDelta > header.lastOffsetDelta
     map.fetch()
-    for (let key = 0; key < count; key++) if (!map.put(key, offsets[key] as number)) return offsets[key] as Offset
+    for (let key = 0; key < count; key++)
+      if (!map.put(key, offsets[key] as number)) return { fullAt: offsets[key] as Offset, isOdd }
   }
-  return null
+  return { fullAt: null, isOdd }
 }
 
 /** Has the next keys fetched, up to `keysAtOnce` records of them. */
@@ -109,6 +128,13 @@ function noteNext(map: OffsetMap, bytes: Buffer, recordsMax: number): void {
   }
   map.fetch()
 }
+
+const newestFor = (header: BatchHeader, { newest }: CleanRules): NewestOffsets | null =>
+  newest?.covers(header.baseOffset, endOf(header)) === true ? newest : null
+
+/** Whether newer records have replaced all of a batch, as far as that is known without a look into it. */
+export const isReplaced = (header: BatchHeader, rules: CleanRules): boolean =>
+  newestFor(header, rules)?.lastIn(header.baseOffset, endOf(header)) === -1
 
 /** Null: nothing is left. */
 export function sift(
@@ -152,12 +178,11 @@ function siftMarker(
   return rebased(header, records.bytes, [walk.start, walk.end], nowMs + deleteRetentionMs)
 }
 
-function siftRecords(
-  header: BatchHeader,
-  { bytes, from, to }: Records,
-  { map, mappedEnd, nowMs, deleteRetentionMs }: CleanRules,
-): Kept | 'all' | null {
+function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: CleanRules): Kept | 'all' | null {
+  const { map, mappedEnd, nowMs, deleteRetentionMs } = rules
   const { baseOffset, recordCount, baseTimestamp } = header
+  const newest = newestFor(header, rules)
+  const lastWanted = newest?.lastIn(baseOffset, endOf(header)) ?? Number.POSITIVE_INFINITY
   const horizonMs = horizonOf(header)
   const mayDelete = horizonMs !== null && horizonMs <= nowMs
   /** Where the kept records begin and end; neighbours are one. */
@@ -170,15 +195,16 @@ function siftRecords(
   walk.restart(bytes, from, to)
   scout.restart(bytes, from, to)
   for (let i = 0, key = 0; i < recordCount; i++) {
-    if (i % keysAtOnce === 0) {
+    if (newest === null && i % keysAtOnce === 0) {
       noteNext(map, bytes, recordCount - i)
       key = 0
     }
     walk.next()
     const offset = baseOffset + walk.offsetDelta
+    if (offset > lastWanted) break
     const isBehind = offset >= mappedEnd
     const hasKey = walk.keyFrom >= 0
-    const isNewest = isBehind || (hasKey && offset >= map.get(key))
+    const isNewest = newest !== null ? newest.has(offset) : isBehind || (hasKey && offset >= map.get(key))
     if (hasKey) key++
     const isWanted = isNewest && (isBehind || walk.hasValue || !mayDelete)
     if (!isWanted) continue

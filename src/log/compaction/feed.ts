@@ -2,11 +2,17 @@
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { FilePiece } from '../../io/compaction.ts'
-import { pieceBytes, turnsOf } from '../background-pace.ts'
+import type { Compute } from '../../io/compute.ts'
+import type { DiskFile } from '../../io/disk.ts'
+import { restPerLightWork, turnsOf } from '../background-pace.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SegmentCopy } from '../segment-copy.ts'
 
-const readBytes = 1 << 20
+const readBytes = 2 << 20
+/** While somebody produces: the drive has a piece for a quarter of a millisecond, and the thread a processor for one. */
+const readBytesBesideWriters = 512 << 10
+/** Less stays in the page cache until the second pass, and puts little out of it. */
+const scannedBytesMin = 32 << 20
 
 export interface Feeding {
   readonly log: PartitionLog
@@ -16,15 +22,22 @@ export interface Feeding {
 }
 
 /** Two pieces, in memory that other threads see. */
-export type FeedMemory = readonly [Buffer, Buffer]
+export interface FeedMemory {
+  readonly pieces: readonly [Buffer, Buffer]
+  /** Files go past the page cache. */
+  readonly isForScans: boolean
+}
 
-export function feedMemory(copies: readonly SegmentCopy[]): FeedMemory {
+export function feedMemory(copies: readonly SegmentCopy[], compute: Pick<Compute, 'sharedPages'>): FeedMemory {
+  const isLong = copies.reduce((sum, { bytes }) => sum + bytes, 0) >= scannedBytesMin
+  const pages = isLong ? (compute.sharedPages?.(2 * readBytes) ?? null) : null
+  if (pages !== null) return { pieces: [pages.subarray(0, readBytes), pages.subarray(readBytes)], isForScans: true }
   const bytes = Math.min(
     readBytes,
     copies.reduce((largest, copy) => Math.max(largest, copy.bytes), 0),
   )
   const piece = () => Buffer.from(new SharedArrayBuffer(bytes))
-  return [piece(), piece()]
+  return { pieces: [piece(), piece()], isForScans: false }
 }
 
 /** Until the file is at its end, or `take` resolves to false. */
@@ -38,10 +51,14 @@ export async function feed(
   const file = { path, base, end, leaderEpoch, bytes }
   const read = async (position: number, turn: number): Promise<Buffer> => {
     const turns = turnsOf(log.store)
-    // The thread that works on it has a processor for as long as a piece takes.
-    const wanted = turns.isAnybodyWriting ? pieceBytes : readBytes
-    const target = (memory[turn % 2] as Buffer).subarray(0, Math.min(wanted, bytes - position))
-    const count = await turns.take(() => log.store.descriptors.use(path, 'read', from => from.read(target, position)))
+    const pages = (memory.pieces[turn % 2] as Buffer).subarray(
+      0,
+      turns.isAnybodyWriting ? readBytesBesideWriters : readBytes,
+    )
+    const target = pages.subarray(0, bytes - position)
+    const fill = (from: DiskFile) =>
+      memory.isForScans && from.scan !== undefined ? from.scan(pages, position) : from.read(target, position)
+    const count = await turns.take(() => log.store.descriptors.use(path, 'read', fill), restPerLightWork)
     if (count < target.length) throw new TidelogError('CORRUPT', `${path} is too short`)
     return target
   }

@@ -8,14 +8,14 @@ import { feed, feedMemory } from './feed.ts'
 export async function sumOfFile(
   copy: SegmentCopy,
   log: PartitionLog,
-  compute: Pick<Compute, 'fileSum'>,
+  compute: Pick<Compute, 'fileSum' | 'sharedPages'>,
   /** Before each piece: throws where nobody wants the sum any more. */
   check = () => {},
 ): Promise<{ readonly bytes: number; readonly checksum: number }> {
   const work = compute.fileSum()
   let sum = { bytes: 0, checksum: 0 }
   try {
-    await feed(copy, { log, check, memory: feedMemory([copy]) }, async piece => {
+    await feed(copy, { log, check, memory: feedMemory([copy], compute) }, async piece => {
       sum = await work.add(piece)
       return true
     })

@@ -38,11 +38,11 @@ export class NewSegmentFile {
   }
 
   async #write(bytes: Buffer): Promise<void> {
-    for (let from = 0; from < bytes.length; from += pieceBytes) {
-      const piece = bytes.subarray(from, from + pieceBytes)
-      await turnsOf(this.#store).take(() =>
-        this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes),
-      )
+    const turns = turnsOf(this.#store)
+    for (let from = 0; from < bytes.length; ) {
+      const piece = bytes.subarray(from, turns.isAnybodyWriting ? from + pieceBytes : bytes.length)
+      await turns.take(() => this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes))
+      from += piece.length
       this.#bytes += piece.length
     }
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import type { AbortedTransaction, FilePiece, SealedFile } from '../../io/compaction.ts'
+import type { AbortedTransaction, FilePiece, LastOfProducer, SealedFile } from '../../io/compaction.ts'
 import type { Codec } from '../../io/compute.ts'
 import { compress } from '../../server/compress.ts'
 import { decompress } from '../../server/decompress.ts'
@@ -100,6 +100,7 @@ interface Round {
   readonly from?: number
   readonly keysMax?: number
   readonly aborted?: readonly AbortedTransaction[]
+  readonly producers?: readonly LastOfProducer[]
   /** That are read at once. */
   readonly pieceBytes?: number
 }
@@ -119,6 +120,7 @@ function compact(batches: readonly WholeBatch[], round: Round = {}, segmentSize 
       nowMs,
       deleteRetentionMs,
       aborted,
+      producers: round.producers ?? [],
     },
     { compress, decompress },
   )
@@ -136,12 +138,26 @@ function compact(batches: readonly WholeBatch[], round: Round = {}, segmentSize 
   const base = batches[0]!.header.baseOffset
   work.startSegment({ id: 9, base, end, leaderEpoch: epoch, indexIntervalBytes: 4096 })
   const written: Uint8Array[] = []
-  for (const file of files) for (const piece of piecesOf(file, pieceBytes)) written.push(work.clean(piece))
+  /** As late as may be: when the next stretch has come. */
+  let writing: Uint8Array = Buffer.alloc(0)
+  const memories = new Set<ArrayBufferLike>()
+  const write = (next: Uint8Array) => {
+    written.push(Buffer.from(writing))
+    memories.add(next.buffer)
+    writing = next
+  }
+  for (const file of files) {
+    for (const piece of piecesOf(file, pieceBytes)) {
+      const next = work.clean(piece)
+      if (next.length > 0) write(next)
+    }
+  }
   const inherited = { producers: [], producersAtBase: null, knowsProducers: true, timesSettled: true }
   const { rest, gone, bytes } = work.endSegment({ ...inherited, cleanedTo: mappedEnd })
+  write(rest)
   const all = Buffer.concat([...written, rest])
   assert.equal(all.length, bytes)
-  return { left: batchesIn(all), mappedEnd, gone, written }
+  return { left: batchesIn(all), mappedEnd, gone, written, memories }
 }
 
 function recordsOf(batches: readonly WholeBatch[]) {
@@ -271,6 +287,43 @@ test('the marker of a commit stays as long as records of the transaction do', ()
   )
 })
 
+for (const marker of ['commit', 'abort'] as const) {
+  test(`a producer's newest batch stays as a header, with its marker (${marker}), until he has sent another`, () => {
+    const before = logOf([
+      { entries: a1, producerId: 7, codec: 'gzip' },
+      { entries: [], producerId: 7, marker },
+      { entries: a2 },
+    ])
+    const aborted = marker === 'abort' ? [{ producerId: 7, firstOffset: 0 as Offset }] : []
+    const his = (batches: readonly WholeBatch[]) =>
+      batches.filter(({ header }) => header.producerId === 7).map(({ header }) => header.recordCount)
+    const producers = [{ producerId: 7, epoch: 0, end: 1 as Offset }]
+    let { left } = compact(before, { aborted, producers })
+    for (const nowMs of [1000, 2000]) {
+      const again = compact(left, { nowMs, producers })
+      assert.deepEqual([again.left, again.gone], [left, null])
+    }
+    assertSound(before, left)
+    const byRound = [his(left)]
+    for (const nowMs of [3000, 4000, 5000]) {
+      left = compact(left, { nowMs, producers: [{ producerId: 7, epoch: 0, end: 50 as Offset }] }).left
+      byRound.push(his(left))
+    }
+    assert.deepEqual(byRound, [[0, 1], [1], [1], []])
+  })
+}
+
+test('of records that state the same offset, only the newest of each key stays', () => {
+  const twice = [a1[0]!, b1[0]!].map(record => ({ ...record, offsetDelta: 0 }))
+  const odd = buildBatch(twice, { leaderEpoch: epoch })
+  const header = readBatchHeader(odd)
+  const { left } = compact([{ header, bytes: odd }, batchOf({ entries: a2 }, endOf(header))])
+  assert.deepEqual(
+    recordsOf(left).map(({ offset, key, value }) => `${offset} ${key}${value}`),
+    ['0 b1', `${endOf(header)} a2`],
+  )
+})
+
 test('a batch that nothing is taken from is written as it was; one that does not decode, too', () => {
   const good = batchOf({ entries: b1 }, 0)
   const odd = buildBatch([{ key: 'x', value: 'y' }], { baseOffset: 1, leaderEpoch: epoch, recordCount: 9 })
@@ -280,15 +333,14 @@ test('a batch that nothing is taken from is written as it was; one that does not
   assert.equal(gone, null)
 })
 
-test('what is handed out has memory of its own, no more than it needs, and the work goes on in what it had', () => {
+test('what is handed out stays as it is while the next stretch is made, and lies in the same two memories', () => {
   const before = logOf(
-    Array.from({ length: 12 }, (_, i) => ({ entries: [{ key: `${i}`, value: `${i % 10}`.repeat(100_000) }] })),
+    Array.from({ length: 24 }, (_, i) => ({ entries: [{ key: `${i}`, value: `${i % 10}`.repeat(100_000) }] })),
   )
-  const { left, written } = compact(before)
+  const { left, written, memories } = compact(before)
   assert.deepEqual(left, before)
-  const stretches = written.filter(({ length }) => length > 0)
-  assert.ok(stretches.length > 1)
-  for (const { buffer, length } of stretches) assert.equal(buffer.byteLength, length)
+  assert.ok(written.length > 5)
+  assert.equal(memories.size, 2)
 })
 
 test('records without a key go, as in Kafka', () => {

@@ -10,6 +10,7 @@ import type {
   FilePiece,
   FileSum,
   Gone,
+  LastOfProducer,
   NewSegmentEnd,
   NewSegmentStart,
   Remote,
@@ -20,19 +21,26 @@ import type { Compute } from '../../io/compute.ts'
 import { type BatchHeader, batchUnsummedBytes } from '../../wire/record-batch.ts'
 import { pieceBytes } from '../background-pace.ts'
 import { endOf } from '../read.ts'
-import { type CleanRules, type Codecs, mapKeys, markerKey, sift, unfold } from './clean-batch.ts'
+import { type CleanRules, type Codecs, isReplaced, mapKeys, markerKey, sift, unfold } from './clean-batch.ts'
 import { FileBatches } from './file-batches.ts'
 import { OffsetMap } from './offset-map.ts'
+import { Outflow } from './outflow.ts'
 import { type Inherited, SegmentDraft } from './segment-draft.ts'
 import { isControl, Transactions } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)
+/** Of the memory for keys so much more may go into a bit for each offset: enough for 32 records of each key. */
+const newestShare = 1 / 4
 
 export class Round implements RoundWork<Inherited> {
   readonly #start: RoundStart
   readonly #codecs: Codecs
   readonly #batches = new FileBatches()
+  readonly #out = new Outflow()
   readonly #map: OffsetMap
+  readonly #producers: ReadonlyMap<number, LastOfProducer>
+  /** Of a batch in the first pass nobody knows by offsets alone what stays. */
+  #hasOdd = false
   #transactions: Transactions
   #rules: CleanRules | null = null
   #draft: SegmentDraft | null = null
@@ -43,6 +51,7 @@ export class Round implements RoundWork<Inherited> {
     this.#start = start
     this.#codecs = codecs
     this.#map = new OffsetMap(start.records, start.mapBytesMax, start.secret, start.dirtyFrom)
+    this.#producers = new Map(start.producers.map(producer => [producer.producerId, producer]))
     this.#transactions = new Transactions(start.aborted)
   }
 
@@ -55,24 +64,27 @@ export class Round implements RoundWork<Inherited> {
       if (header.recordCount === 0 || endOf(header) <= from) continue
       if (!isControl(header) && transactions.isAborted(header)) continue
       const records = unfold(header, batches.bytes, batches.at, this.#codecs)
+      this.#hasOdd ||= records === null
       if (records === null) continue
       if (isControl(header)) transactions.isNeedless(header, markerKey(records))
       else {
-        const full = mapKeys(this.#map, header, records, from)
-        if (full !== null) return full
+        const { fullAt, isOdd } = mapKeys(this.#map, header, records, from)
+        this.#hasOdd ||= isOdd
+        if (fullAt !== null) return fullAt
       }
     }
     return null
   }
 
   startCleaning(mappedEnd: Offset): void {
-    const { nowMs, deleteRetentionMs, aborted } = this.#start
-    this.#rules = { map: this.#map, mappedEnd, nowMs, deleteRetentionMs }
+    const { nowMs, deleteRetentionMs, aborted, mapBytesMax } = this.#start
+    const newest = this.#hasOdd ? null : this.#map.newestOffsets(mappedEnd, mapBytesMax * newestShare)
+    this.#rules = { map: this.#map, newest, mappedEnd, nowMs, deleteRetentionMs }
     this.#transactions = new Transactions(aborted)
   }
 
   startSegment(segment: NewSegmentStart): void {
-    this.#draft = new SegmentDraft(segment)
+    this.#draft = new SegmentDraft(segment, this.#out)
     this.#gone = { records: 0, bytes: 0 }
     this.#isChanged = false
   }
@@ -83,7 +95,7 @@ export class Round implements RoundWork<Inherited> {
     const batches = this.#batches
     batches.add(piece)
     for (let header = batches.next(); header !== null; header = batches.next()) this.#clean(header, draft)
-    return draft.untakenBytes < pieceBytes ? nothing : draft.take()
+    return this.#out.untakenBytes < pieceBytes ? nothing : this.#out.take()
   }
 
   #clean(header: BatchHeader, draft: SegmentDraft): void {
@@ -92,18 +104,30 @@ export class Round implements RoundWork<Inherited> {
     const before = draft.bytes
     if (kept === 'all') draft.copy(header, bytes, at)
     else if (kept !== null) draft.repack(header, bytes, at, kept, this.#codecs)
-    if (kept === 'all' || header.recordCount === 0) return
+    else if (this.#isLastOfProducer(header)) draft.keepEmpty(header)
+    // What only covered a gap comes again, and so may what was emptied before.
+    const isAsBefore = header.recordCount === 0 && (header.producerId < 0 || this.#isLastOfProducer(header))
+    if (kept === 'all' || isAsBefore) return
     this.#isChanged = true
     this.#gone.records += header.recordCount - (kept?.count ?? 0)
     this.#gone.bytes += header.bytes - (draft.bytes - before)
   }
 
   #sift(header: BatchHeader, bytes: Buffer, at: number): ReturnType<typeof sift> {
+    const rules = this.#rules
+    invariant(rules !== null, 'the first pass is over')
+    // An emptied batch counts, too: the marker of its transaction stays as long as it does.
+    if (!isControl(header) && (this.#transactions.isAborted(header) || isReplaced(header, rules))) return null
     if (header.recordCount === 0) return null
-    if (!isControl(header) && this.#transactions.isAborted(header)) return null
     const records = unfold(header, bytes, at, this.#codecs)
-    invariant(this.#rules !== null, 'the first pass is over')
-    return records === null ? 'all' : sift(header, records, this.#rules, this.#transactions)
+    return records === null ? 'all' : sift(header, records, rules, this.#transactions)
+  }
+
+  /** As in Kafka: its newest batch of records, or where it has none in its epoch, the markers of that. */
+  #isLastOfProducer(header: BatchHeader): boolean {
+    const last = this.#producers.get(header.producerId)
+    if (last === undefined) return false
+    return last.end === null ? isControl(header) && header.producerEpoch === last.epoch : last.end === endOf(header)
   }
 
   endSegment(inherited: Inherited): NewSegmentEnd {
@@ -112,7 +136,7 @@ export class Round implements RoundWork<Inherited> {
     this.#draft = null
     const gone: Gone | null = this.#isChanged ? this.#gone : null
     const end = draft.finish(inherited)
-    return { ...end, rest: draft.take(), gone }
+    return { ...end, rest: this.#out.take(), gone }
   }
 }
 

@@ -6,7 +6,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { AbortedTransaction, Gone, NewSegmentEnd, Remote, RoundWork } from '../../io/compaction.ts'
+import type { AbortedTransaction, Gone, LastOfProducer, NewSegmentEnd, Remote, RoundWork } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { turnsOf } from '../background-pace.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -26,6 +26,7 @@ export interface RoundParts {
   readonly indexIntervalBytes: number
   readonly deleteRetentionMs: number
   readonly aborted: readonly AbortedTransaction[]
+  readonly producers: readonly LastOfProducer[]
   /** Throws where the work is not wanted any more. */
   readonly check: () => void
   /** An id for a segment that is about to be written. */
@@ -44,16 +45,23 @@ export interface Made extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTime
 
 /** How much went, in all. */
 export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { segments: number }> {
-  const { log, compute, aborted, deleteRetentionMs, mapBytesMax, check } = parts
+  const { log, compute, aborted, producers, deleteRetentionMs, mapBytesMax, check } = parts
   const { clock, random } = log.store.io
   const { segments, dirtyFrom } = plan
   const dirty = segments.filter(({ end }) => end > dirtyFrom)
   const records = await recordsIn(log, dirty)
-  const feeding = { log, check, memory: feedMemory(segments.map(one => copyOf(log, one))) }
+  const feeding = {
+    log,
+    check,
+    memory: feedMemory(
+      segments.map(one => copyOf(log, one)),
+      compute,
+    ),
+  }
   const nowMs = clock.nowMs()
   const secret = random.bytes(8)
   const work = compute.compaction<Inherited>({
-    ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted },
+    ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted, producers },
   })
   try {
     const mappedEnd = await mapNewest(dirty, work, feeding)

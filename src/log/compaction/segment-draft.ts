@@ -1,6 +1,7 @@
 /**
  * The segment that compaction makes, before it is on a disk: its bytes in order, to be taken away as they come, and what its seal will say.
- * Offsets of which no record is left are covered by empty batches, so that a segment has no gaps. Readers are never given one.
+ * Offsets of which no record is left are covered by empty batches, so that a segment has no gaps; one that was a producer's newest
+ * keeps his header. Readers are never given one.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset, Position } from '../../base/ids.ts'
@@ -12,14 +13,17 @@ import {
   batchPrefixBytes,
   batchUnsummedBytes,
   codecOfBatch,
+  controlBit,
   deleteHorizonBit,
   logAppendTimeBit,
+  transactionalBit,
   writeInt64,
 } from '../../wire/record-batch.ts'
 import { endOf } from '../read.ts'
 import { encodeSealFile, type SealBody } from '../seal-file.ts'
 import { SegmentIndex } from '../segment-index.ts'
 import type { Codecs, Kept } from './clean-batch.ts'
+import type { Outflow } from './outflow.ts'
 
 /** What it inherits from the seals of those that it is made of. */
 export type Inherited = Pick<
@@ -27,14 +31,15 @@ export type Inherited = Pick<
   'producers' | 'producersAtBase' | 'knowsProducers' | 'timesSettled' | 'cleanedTo'
 >
 
-const capacityMin = 1 << 20
+/** Without records there is no codec, and no delete horizon. */
+const keptAttributes = logAppendTimeBit | transactionalBit | controlBit
+/** Of a batch that covers a gap. */
+const nobodys = { attributes: 0, producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
 export class SegmentDraft {
   readonly #segment: NewSegmentStart
   readonly #index: SegmentIndex
-  /** What was not taken yet is in `[0, #used)`. */
-  #buffer = Buffer.alloc(0)
-  #used = 0
+  readonly #out: Outflow
   #bytes = 0
   #records = 0
   #checksum = 0
@@ -43,7 +48,8 @@ export class SegmentDraft {
   /** Where the next batch must begin. */
   #end: Offset
 
-  constructor(segment: NewSegmentStart) {
+  constructor(segment: NewSegmentStart, out: Outflow) {
+    this.#out = out
     this.#segment = segment
     this.#index = new SegmentIndex(segment.base, segment.indexIntervalBytes)
     this.#end = segment.base
@@ -54,26 +60,11 @@ export class SegmentDraft {
     return this.#bytes
   }
 
-  get untakenBytes(): number {
-    return this.#used
-  }
-
-  /**
-   * Whoever takes the bytes has them for himself, in memory that holds nothing else: so it can change hands between threads, and that of the
-   * draft is used again. New memory for each would have the collector at work beside producers.
-   */
-  take(): Uint8Array {
-    const taken = Buffer.allocUnsafeSlow(this.#used)
-    this.#buffer.copy(taken, 0, 0, this.#used)
-    this.#used = 0
-    return taken
-  }
-
   /** A batch as it is, at `at`. */
   copy(header: BatchHeader, bytes: Buffer, at: number): void {
     this.#fillTo(header.baseOffset)
-    const start = this.#reserve(header.bytes)
-    this.#buffer.set(bytes.subarray(at, at + header.bytes), start)
+    const start = this.#out.reserve(header.bytes)
+    this.#out.bytes.set(bytes.subarray(at, at + header.bytes), start)
     this.#note(header, start)
   }
 
@@ -83,8 +74,8 @@ export class SegmentDraft {
     const codec = codecOfBatch(header) ?? 'none'
     const records = codec === 'none' ? kept.records : [compress(codec, null, Buffer.concat(kept.records))]
     const length = records.reduce((sum, one) => sum + one.length, batchHeaderBytes)
-    const start = this.#reserve(length)
-    const to = this.#buffer
+    const start = this.#out.reserve(length)
+    const to = this.#out.bytes
     to.set(bytes.subarray(at, at + batchHeaderBytes), start)
     let end = start + batchHeaderBytes
     for (const one of records) {
@@ -102,6 +93,12 @@ export class SegmentDraft {
     to.writeInt32BE(kept.count, start + 57)
     to.writeUInt32BE(crc32c(to.subarray(start + batchCrcFrom, end)), start + 17)
     this.#note({ ...header, bytes: length, maxTimestamp, recordCount: kept.count }, start)
+  }
+
+  /** The header of a batch of which no record stays. */
+  keepEmpty(header: BatchHeader): void {
+    this.#fillTo(header.baseOffset)
+    this.#addEmpty({ ...header, attributes: header.attributes & keptAttributes })
   }
 
   /** Everything is in it. */
@@ -127,22 +124,10 @@ export class SegmentDraft {
     return { seal: Buffer.concat(encodeSealFile(summary, this.#index.points)), bytes, maxTimestamp, checksum }
   }
 
-  /** A place for a batch. */
-  #reserve(bytes: number): number {
-    const start = this.#used
-    this.#used += bytes
-    if (this.#used > this.#buffer.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.max(capacityMin, this.#used * 1.25))
-      larger.set(this.#buffer.subarray(0, start))
-      this.#buffer = larger
-    }
-    return start
-  }
-
   #note(header: Noted, start: number): void {
     const position = this.#bytes as Position
     this.#index.note({ offset: header.baseOffset, position, maxTimestampBefore: this.#maxTimestamp })
-    this.#checksum = crc32c(this.#buffer.subarray(start, start + batchUnsummedBytes), this.#checksum)
+    this.#checksum = crc32c(this.#out.bytes.subarray(start, start + batchUnsummedBytes), this.#checksum)
     if (header.maxTimestamp > this.#maxTimestamp) {
       this.#maxTimestamp = header.maxTimestamp
       this.#maxTimestampBase = header.baseOffset
@@ -155,26 +140,27 @@ export class SegmentDraft {
   #fillTo(to: Offset): void {
     const from = this.#end
     if (to === from) return
-    const start = this.#reserve(batchHeaderBytes)
-    const lastOffsetDelta = to - from - 1
-    const empty = this.#buffer.subarray(start, start + batchHeaderBytes)
-    writeEmptyBatch(empty, from, lastOffsetDelta, this.#segment.leaderEpoch)
-    const header = { baseOffset: from, lastOffsetDelta, bytes: batchHeaderBytes, maxTimestamp: -1, recordCount: 0 }
-    this.#note(header, start)
+    this.#addEmpty({ baseOffset: from, lastOffsetDelta: to - from - 1, ...nobodys })
+  }
+
+  /** It states no time, as no look-up by time is to end in it. */
+  #addEmpty({ baseOffset, lastOffsetDelta, attributes, producerId, producerEpoch, baseSequence }: Emptied): void {
+    const start = this.#out.reserve(batchHeaderBytes)
+    const to = this.#out.bytes.subarray(start, start + batchHeaderBytes).fill(0)
+    writeInt64(to, baseOffset, 0)
+    to.writeInt32BE(batchHeaderBytes - batchPrefixBytes, 8)
+    to.writeInt32BE(this.#segment.leaderEpoch, 12)
+    to.writeInt8(2, 16)
+    to.writeInt16BE(attributes, 21)
+    to.writeInt32BE(lastOffsetDelta, 23)
+    for (const at of [27, 35]) writeInt64(to, -1, at)
+    writeInt64(to, producerId, 43)
+    to.writeInt16BE(producerEpoch, 51)
+    to.writeInt32BE(baseSequence, 53)
+    to.writeUInt32BE(crc32c(to.subarray(batchCrcFrom)), 17)
+    this.#note({ baseOffset, lastOffsetDelta, bytes: batchHeaderBytes, maxTimestamp: -1, recordCount: 0 }, start)
   }
 }
 
 type Noted = Pick<BatchHeader, 'baseOffset' | 'lastOffsetDelta' | 'bytes' | 'maxTimestamp' | 'recordCount'>
-
-function writeEmptyBatch(to: Buffer, from: Offset, lastOffsetDelta: number, leaderEpoch: number): void {
-  to.fill(0)
-  writeInt64(to, from, 0)
-  to.writeInt32BE(batchHeaderBytes - batchPrefixBytes, 8)
-  to.writeInt32BE(leaderEpoch, 12)
-  to.writeInt8(2, 16)
-  to.writeInt32BE(lastOffsetDelta, 23)
-  for (const at of [27, 35, 43]) writeInt64(to, -1, at)
-  to.writeInt16BE(-1, 51)
-  to.writeInt32BE(-1, 53)
-  to.writeUInt32BE(crc32c(to.subarray(batchCrcFrom)), 17)
-}
+type Emptied = Pick<BatchHeader, 'baseOffset' | 'lastOffsetDelta' | keyof typeof nobodys>

@@ -37,7 +37,8 @@ export class Transactions {
     const type = key !== null && key.length >= 4 ? key.readInt16BE(2) : -1
     if (type === markers.commit) return !this.#openOthers.delete(header.producerId)
     if (type !== markers.abort) return false
-    const hadBatches = this.#openAborted.get(header.producerId) === true
+    // Of an emptied batch nobody has noted any more that it was aborted.
+    const hadBatches = this.#openOthers.delete(header.producerId) || this.#openAborted.get(header.producerId) === true
     this.#openAborted.delete(header.producerId)
     return !hadBatches
   }

@@ -8,6 +8,7 @@ declare const WebAssembly: {
   readonly Memory: new (pages: {
     readonly initial: number
     readonly maximum: number
+    readonly shared: boolean
   }) => { readonly buffer: ArrayBuffer }
 }
 
@@ -18,11 +19,11 @@ export const lentBytes = 4 << 20
 const idleMax = 4
 const idle: Buffer[] = []
 
-/** Null where the address space is bounded. */
-export function alignedMemory(bytes: number): Buffer | null {
+/** Null where the address space is bounded. `shared`: other threads see it. */
+export function alignedMemory(bytes: number, { shared = false } = {}): Buffer | null {
   const pages = Math.ceil(bytes / wasmPageBytes)
   try {
-    return Buffer.from(new WebAssembly.Memory({ initial: pages, maximum: pages }).buffer)
+    return Buffer.from(new WebAssembly.Memory({ initial: pages, maximum: pages, shared }).buffer)
   } catch {
     return null
   }

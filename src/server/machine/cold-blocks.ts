@@ -5,9 +5,9 @@
  * Bound: `blocksMax` blocks for the whole process. A block is a file's until its reader has gone on, or has not come for `idleMsMax`.
  * When all are in use, files are read in the ordinary way.
  */
-import * as fs from 'node:fs'
 import { invariant } from '../../base/invariant.ts'
 import { alignedMemory } from './aligned-memory.ts'
+import { readDirect } from './direct-reads.ts'
 
 const blockBytes = 1 << 20
 const blocksMax = 32
@@ -104,7 +104,8 @@ export class ColdBlocks {
     block.index = index
     this.#held.set(index, block)
     block.users++
-    const loading = readWhole(this.#fd, block.memory, index * blockBytes).then(isWhole => {
+    const loading = readDirect(this.#fd, block.memory, index * blockBytes).then(count => {
+      const isWhole = count === blockBytes
       block.users--
       this.#loading.delete(loading)
       // The ordinary way says what is wrong there.
@@ -140,15 +141,4 @@ function makeBlocks(): Block[] {
     users: 0,
     usedAtMs: 0,
   }))
-}
-
-function readWhole(fd: number, memory: Buffer, position: number): Promise<boolean> {
-  return new Promise(resolve => {
-    fs.open(`/proc/self/fd/${fd}`, fs.constants.O_RDONLY | fs.constants.O_DIRECT, (error, direct) => {
-      if (error !== null) return resolve(false)
-      fs.read(direct, memory, 0, memory.length, position, (error, count) => {
-        fs.close(direct, () => resolve(error === null && count === memory.length))
-      })
-    })
-  })
 }

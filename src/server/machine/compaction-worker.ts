@@ -1,7 +1,7 @@
 /** The thread behind `compute.ts` for compaction. Rounds live here from their first job to their end, with the memory that they take. */
 import { setPriority } from 'node:os'
 import { TidelogError } from '../../base/errors.ts'
-import type { NewSegmentEnd, RoundStart } from '../../io/compaction.ts'
+import type { RoundStart } from '../../io/compaction.ts'
 import { Round, Sum } from '../../log/compaction/round-work.ts'
 import { compress } from '../compress.ts'
 import { decompress } from '../decompress.ts'
@@ -45,11 +45,5 @@ function run(job: Job): unknown {
   }
 }
 
-function memoryOf(result: unknown): readonly Uint8Array[] {
-  if (result instanceof Uint8Array) return [result]
-  if (result === null || typeof result !== 'object' || !('seal' in result)) return []
-  const { rest, seal } = result as NewSegmentEnd
-  return [rest, seal]
-}
-
-answerJobs(run, memoryOf)
+// What is large lies in memory that both threads see.
+answerJobs(run, () => [])

@@ -6,6 +6,7 @@ import type { Rope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from '../../io/compaction.ts'
 import type { Codec, Compute, RecordTimes, StatedRecords } from '../../io/compute.ts'
+import { alignedMemory } from './aligned-memory.ts'
 import type { Job as CompactionJob } from './compaction-worker.ts'
 import type { Job } from './compute-worker.ts'
 import { WorkerThread } from './worker-thread.ts'
@@ -46,6 +47,10 @@ export class NodeCompute implements Compute {
 
   fileSum(): Remote<FileSum> {
     return this.#remote<FileSum>(of => ({ do: 'sum', of }))
+  }
+
+  sharedPages(bytes: number): Buffer | null {
+    return alignedMemory(bytes, { shared: true })
   }
 
   /** Ends the threads; jobs that wait are rejected with `CLOSED`. */

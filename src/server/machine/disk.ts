@@ -9,6 +9,7 @@ import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/dis
 import { topicsFolder } from '../../log/paths.ts'
 import { bulkBytesMin, FileReaders, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
 import { ColdBlocks } from './cold-blocks.ts'
+import { readDirect } from './direct-reads.ts'
 import { isAligned, lengthOf, openDirect, writeDirect } from './direct-writes.ts'
 import { syncFolder } from './folder-sync.ts'
 import { cutBytes, type LentFiles, type SendFile } from './lent-files.ts'
@@ -173,6 +174,13 @@ class NodeFile implements DiskFile {
       return count
     }
     return readAll(fd, target, position, this.#waiters)
+  }
+
+  async scan(target: Buffer, position: number): Promise<number> {
+    this.#takesBulk ??= takesBulk(this.#openDescriptor())
+    const count = ((await this.#takesBulk) && (await readDirect(this.#openDescriptor(), target, position))) || 0
+    // Nearly always there is no more: the file has ended.
+    return count + (await readAll(this.#openDescriptor(), target.subarray(count), position + count, this.#waiters))
   }
 
   async write(chunks: readonly Buffer[], position: number): Promise<void> {

@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { it, mock } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { Prng } from '../../base/prng.ts'
+import { alignedMemory } from './aligned-memory.ts'
 import { nodeDisk } from './disk.ts'
 import { LentFiles } from './lent-files.ts'
 
@@ -49,4 +50,22 @@ it('a long read goes in pieces while somebody writes with a sync, so that he wai
     spy.mock.restore()
     syncBuiltinESMExports()
   }
+})
+
+it('a scan gives what a read does: past the page cache, at the end of the file, and where memory or place are not fit for it', async () => {
+  await using dir = await tempDir()
+  const content = new Prng(1).bytes((1 << 20) + 1234)
+  const file = await nodeDisk(dir.path).open('long', 'create')
+  await file.write([content], 0)
+  const pages = alignedMemory(1 << 20, { shared: true }) ?? assert.fail('there is such memory')
+  for (const target of [pages, pages.subarray(1)]) {
+    for (const position of [0, 77, 512 << 10, 1 << 20, 2 << 20]) {
+      const count = await file.scan?.(target.fill(0), position)
+      assert.ok(
+        target.subarray(0, count).equals(content.subarray(position, position + target.length)),
+        `at ${position}`,
+      )
+    }
+  }
+  await file.close()
 })

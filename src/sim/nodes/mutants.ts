@@ -66,8 +66,8 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [
       {
         file: 'src/log/compaction/clean-batch.ts',
-        find: 'offset >= map.get(',
-        replace: 'offset > map.get(',
+        find: 'newest.has(offset)',
+        replace: 'newest.has(offset + 1)',
       },
     ],
   },

@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { NewestOffsets } from './newest-offsets.ts'
+
+test('it knows the offsets that were added, and the last of them in any stretch, also beyond 2^32', () => {
+  const [first, count] = [2 ** 40 + 5, 200]
+  const distance = fc.nat(count - 1)
+  const property = fc.property(fc.uniqueArray(distance, { maxLength: 20 }), distance, distance, (added, a, b) => {
+    const newest = new NewestOffsets(first, first + count)
+    for (const one of added) newest.add(one)
+    const [from, to] = [Math.min(a, b), Math.max(a, b) + 1]
+    const within = added.filter(one => from <= one && one < to)
+    assert.equal(newest.lastIn(first + from, first + to), within.length === 0 ? -1 : first + Math.max(...within))
+    assert.equal(newest.has(first + a), added.includes(a))
+  })
+  fc.assert(property, { numRuns: 2000, seed: 1 })
+})
