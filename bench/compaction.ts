@@ -1,6 +1,7 @@
 /**
  * Log compaction: how long a round takes, what memory it needs, and what producers notice. Tables with many records of few keys are
- * compacted one after the other; single records go to another topic at a steady rate, in turns beside a round and without one.
+ * compacted one after the other; single records go to another topic at a steady rate, in turns beside a round, without one, and beside
+ * a bare loop that reads as much at the disk's own pace.
  *
  *     node bench/compaction.ts [--records 1000000] [--keys 100000] [--bytes 100] [--times 3] [--rate 500] [--without 4] [--ahead]
  *
@@ -8,11 +9,11 @@
  * All keys fit into the memory for them (`log.cleaner.dedupe.buffer.size`), so that one round does it. `--ahead`: as in `latency`, whatever
  * else runs on the machine takes no processor from all this. Needs a C compiler.
  */
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
+import { parseArgs, promisify } from 'node:util'
 import { Prng } from '../src/base/prng.ts'
 import { RecordWalk } from '../src/log/compaction/record-walk.ts'
 import { folderOfPartition } from '../src/log/paths.ts'
@@ -86,10 +87,11 @@ await sleep(calmMs)
 
 const without: Sample[][] = []
 const beside: Sample[][] = []
+const besideBare: Sample[][] = []
 const idleShare = watchIdle()
 let [residentMax, tookAllS] = [0, 0]
 for (let i = 0; i < times; i++) {
-  const readS = readTwice(folders[i] as string)
+  const { samples: bare, result: readS } = await produceBeside(ping, readTwice(folders[i] as string))
   await sleep(goneMs)
   const before = await ping(Number(values.without) / 2)
   const beganMs = performance.now()
@@ -111,6 +113,7 @@ for (let i = 0; i < times; i++) {
     console.log(`without  ${describeLatency(before)}  (ms)\nbeside   ${describeLatency(meanwhile)}  (ms)`)
     without.push(before)
     beside.push(meanwhile)
+    besideBare.push(bare)
   }
   if (i + 1 < times) await sleep(goneMs * 2)
 }
@@ -120,6 +123,7 @@ console.log(`CPUs idle for ${(idleShare() * 100).toFixed(0)} %`)
 if (rate > 0) {
   console.log(`without  ${describeLatency(without.flat())}  (ms)\nbeside   ${describeLatency(beside.flat())}  (ms)`)
   console.log(`p99, of that without: ${describeP99Ratio(beside, without)}`)
+  console.log(`beside the bare reads  ${describeLatency(besideBare.flat())}: ${describeP99Ratio(besideBare, without)}`)
 }
 console.log(`event loop late by ${lateness(await metrics())}`)
 await tidelog.stop()
@@ -137,12 +141,18 @@ function secondsSince(beganMs: number): string {
 }
 
 /** The disk's own pace: seconds for as much as a round reads. */
-function readTwice(folder: string): number {
+async function readTwice(folder: string): Promise<number> {
   const files = readdirSync(folder).filter(name => name.endsWith('.log'))
   const beganMs = performance.now()
   // The newest two are left alone.
   for (const name of [...files.slice(0, -2), ...files.slice(0, -2)])
-    execFileSync('dd', [`if=${join(folder, name)}`, 'of=/dev/null', 'bs=2M', 'iflag=direct', 'status=none'])
+    await promisify(execFile)('dd', [
+      `if=${join(folder, name)}`,
+      'of=/dev/null',
+      'bs=2M',
+      'iflag=direct',
+      'status=none',
+    ])
   return (performance.now() - beganMs) / 1000
 }
 

@@ -139,7 +139,7 @@ export function describeP99Ratio(turns: readonly Sample[][], others: readonly Sa
     p99(pairs.flatMap(i => turns[i] ?? [])) / p99(pairs.flatMap(i => others[i] ?? []))
   const drawn = Float64Array.from({ length: redraws }, () => ratioOf(turns.map(() => prng.between(0, turns.length))))
   const [low, high] = [0.05, 0.95].map(share => drawn.sort()[Math.floor(share * redraws)]?.toFixed(2))
-  return `${ratioOf([...turns.keys()]).toFixed(2)} times (${low} to ${high})`
+  return `${ratioOf([...turns.keys()]).toFixed(2)} times${turns.length > 1 ? ` (${low} to ${high})` : ''}`
 }
 
 export function describeLatency(samples: readonly Sample[]): string {
