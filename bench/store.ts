@@ -18,6 +18,7 @@ import type { Offset } from '../src/base/ids.ts'
 import { crc32cOfRope, ropeOf } from '../src/base/rope.ts'
 import type { PartitionStore } from '../src/broker/storage.ts'
 import { isArchived } from '../src/chain/segment.ts'
+import { countBuffersWithHeap } from '../src/cli/external-memory.ts'
 import { sleep } from '../src/io/clock.ts'
 import type { ObjectStore } from '../src/io/object-store.ts'
 import { nodeClock } from '../src/server/machine/clock.ts'
@@ -131,6 +132,8 @@ function sumUp(what: string, all: readonly Round[]): void {
 }
 
 printMachine()
+// As a broker has both, a moment after its start.
+countBuffersWithHeap()
 await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 await using dir = await tempDir()
 await using s3 = values.s3 ? await S3Server.start(`${dir.path}/s3`) : null

@@ -184,11 +184,14 @@ class Connection {
   }
 
   #takeHead(expected: Expected, bytes: Buffer): void {
-    // The memory under what comes is used again.
-    this.#head = Buffer.concat([this.#head, bytes])
-    const end = this.#head.indexOf('\r\n\r\n')
-    if (end < 0 && this.#head.length <= headBytesMax) return
-    const headers = end < 0 ? null : readHead(this.#head.toString('latin1', 0, end))
+    const all = this.#head.length === 0 ? bytes : Buffer.concat([this.#head, bytes])
+    const end = all.indexOf('\r\n\r\n')
+    if (end < 0 && all.length <= headBytesMax) {
+      // The memory under what comes is used again.
+      this.#head = Buffer.from(all)
+      return
+    }
+    const headers = end < 0 ? null : readHead(all.toString('latin1', 0, end))
     const length = expected.pieces.reduce((sum, piece) => sum + piece, 0)
     if (headers === null || headers['content-length'] !== String(length)) {
       this.#settle('another', false)
@@ -196,7 +199,7 @@ class Connection {
     }
     this.#headers = headers
     this.#memory = expected.pieces.map(piece => expected.pool.take(piece))
-    this.#place(expected, headers, this.#head.subarray(end + 4))
+    this.#place(expected, headers, all.subarray(end + 4))
   }
 
   #place({ pieces }: Expected, headers: Readonly<Record<string, string>>, bytes: Buffer): void {
