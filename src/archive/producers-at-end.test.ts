@@ -36,6 +36,8 @@ test('behind a marker another one begins, or none', async () => {
   const marked = { coordinatorEpoch: 0, unsequencedEnd: 12 }
   assert.equal(await startBehind([wroteAt(3), wroteAt(14, marked), wroteAt(21)]), 14)
   assert.equal(await startBehind([wroteAt(3), wroteAt(10, { ...marked, transactionStart: -1 })]), -1)
+  // As a tool may write one.
+  assert.equal(await startBehind([wroteAt(3), wroteAt(14, { ...marked, coordinatorEpoch: -1 })]), 14)
 })
 
 test('one that is open is found however many objects lie behind its beginning', async () => {

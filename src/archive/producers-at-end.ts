@@ -41,7 +41,9 @@ export async function producersAtEnd(
  * his, that is the one that was open before; an abort must reach back to its beginning.
  */
 function goingOn(before: ProducerState | undefined, later: ProducerState): ProducerState {
-  const hasNoMarker = later.coordinatorEpoch < 0
+  // A marker may state no coordinator. It has no sequence either, and lies before the transaction.
+  const isBehindMarker = later.unsequencedEnd > 0 && later.unsequencedEnd <= later.transactionStart
+  const hasNoMarker = later.coordinatorEpoch < 0 && !isBehindMarker
   const isSame = hasNoMarker && later.transactionStart >= 0 && before !== undefined && before.transactionStart >= 0
   return isSame ? { ...later, transactionStart: before.transactionStart } : later
 }

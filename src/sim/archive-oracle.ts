@@ -19,7 +19,7 @@ const quietLooks = 50
 /** Three that stay, and one that has just been put. */
 const copiesMax = 4
 
-export interface NamedObject {
+export interface ObjectOfRecord {
   readonly key: string
   readonly partition: string
   readonly records: readonly [number, number]
@@ -134,7 +134,7 @@ export class ArchiveOracle {
   }
 
   /** Those that the running node names. */
-  objects(): NamedObject[] {
+  objects(): ObjectOfRecord[] {
     const metadata = this.#world.process?.node.metadata()
     this.newestCopy()
     return (metadata === undefined ? [] : segmentsOf(metadata, this.#clusterId)).flatMap(

@@ -85,7 +85,8 @@ describe('the package', () => {
     assert.ok(readFileSync(tarball).length < 2 << 20, 'small')
     const files = (await mustRun({ cwd: dir.path }, 'tar', 'tzf', tarball)).trim().split('\n')
     for (const needed of ['index.d.ts', 'compute-worker.js']) assert.ok(files.includes(`package/dist/${needed}`))
-    assert.ok(files.includes('package/src/server/machine/send-file.c'), 'what is compiled where it runs')
+    for (const name of ['send-file', 'crc32c'])
+      assert.ok(files.includes(`package/src/server/machine/${name}.c`), 'what is compiled where it runs')
     const strangers = files.filter(file => /\.test\.|test-kit|\/testing\/|\/sim\/|(?<!\.d)\.ts$/.test(file))
     assert.deepEqual(strangers, [])
     const manifest = JSON.parse(await mustRun({ cwd: dir.path }, 'tar', 'xzOf', tarball, 'package/package.json')) as {

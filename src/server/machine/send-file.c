@@ -1,5 +1,5 @@
 /*
- * Bytes of a file to a socket without a copy of them in this process (sendfile(2)), for Node. `send-file.ts` compiles and loads it.
+ * Bytes of a file to a socket without a copy of them in this process (sendfile(2)), for Node. `send-file.ts` loads it.
  *
  *   send(socket, head, file, position, length): Promise<[sent: number, error: number]>
  *
