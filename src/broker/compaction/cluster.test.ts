@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
-import { ropeOf } from '../../base/rope.ts'
+import { flattenRope, ropeOf } from '../../base/rope.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -53,8 +53,11 @@ async function makeTable(cluster: EngineCluster) {
   const leader = partitionAt(leaderId) as PartitionStore
   await cluster.until('the leader is ready', () => leader.isReady)
   const { engine } = cluster.node(leaderId)
+  let producers = 0
   const append = async (key: string, value: string) => {
-    const bytes = buildBatch([{ key, value, timestampMs: Date.now() }])
+    // Each is its producer's newest, of which the header stays.
+    const producer = { producerId: producers++, producerEpoch: 0, baseSequence: 0 }
+    const bytes = buildBatch([{ key, value, timestampMs: Date.now() }], producer)
     const outcome = await leader.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
     assert.equal(outcome.error, 'NONE')
   }
@@ -85,7 +88,11 @@ for (const isOneSilent of [false, true]) {
         const copies = (partitionAt(one) as unknown as { log: { copies: readonly { id: number }[] } }).log.copies
         return copies.length === chain.length && copies.every((copy, i) => copy.id === chain[i]?.id)
       })
-      assert.deepEqual(await readAll(partitionAt(one) as PartitionStore), left)
+      const partition = partitionAt(one) as PartitionStore
+      assert.deepEqual(await readAll(partition), left)
+      const { records } = await partition.read({ from: 1 as Offset, bytesMax: 1, minOne: true, isOfCopy: true })
+      const { producerId, recordCount } = readBatchHeader(flattenRope(records))
+      assert.deepEqual([producerId, recordCount], [1, 0])
     }
   })
 }
