@@ -69,7 +69,7 @@ const end = records as Offset
 const round = new Round(
   {
     ...{ records, mapBytesMax, secret: prng.bytes(8), dirtyFrom: 0 as Offset },
-    ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [], producers: [] },
+    ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [], abortedInDirty: [], producers: [] },
   },
   { compress, decompress },
 )

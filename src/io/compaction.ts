@@ -28,6 +28,11 @@ export interface RoundStart {
   readonly deleteRetentionMs: number
   /** In order of their first offset. */
   readonly aborted: readonly AbortedTransaction[]
+  /**
+   * Those of them that end at `dirtyFrom` or later. The first pass meets no marker before that: for it an earlier one would never end, and what
+   * its producer has committed since would be the newest of no key.
+   */
+  readonly abortedInDirty: readonly AbortedTransaction[]
   readonly producers: readonly LastOfProducer[]
 }
 

@@ -6,7 +6,9 @@ import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { buildMarker } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { decodeRecords } from '../decode-records.ts'
 import type { PartitionStore } from '../storage.ts'
@@ -96,6 +98,50 @@ for (const isOneSilent of [false, true]) {
     }
   })
 }
+
+test('a producer loses nothing by transactions of his that were aborted, at a node that got its copy later', async () => {
+  await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
+  const { id, engine, leader, leaderId, partitionAt, append, seal } = await makeTable(cluster)
+  const late = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
+  const producer = { producerId: 1000, producerEpoch: 0 }
+  const transact = async (to: PartitionStore, key: string, baseSequence: number, isCommit: boolean) => {
+    const records = buildBatch([{ key, value: 'x' }], { ...producer, baseSequence, transactional: true })
+    for (const bytes of [records, buildMarker({ isCommit, coordinatorEpoch: 0 }, producer, Date.now())])
+      assert.equal((await to.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
+  }
+  await transact(leader, 'aborted', 0, false)
+  await seal()
+  await append('a', '1')
+  cluster.silent.add(late)
+  await seal()
+  const chain = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
+  await cluster.until('it is compacted', () => chain()[0]?.sealReason === 'compaction')
+  const compactAbove = async (ratio: string) => {
+    const all = new Map(Object.entries({ ...configs, 'min.cleanable.dirty.ratio': ratio }))
+    assert.equal(await engine.configureTopic(id, engine.topicByName('t')?.version ?? 0, all), 'NONE')
+  }
+  await compactAbove('1')
+  cluster.silent.clear()
+  await cluster.until('all have all', () => chain().every(({ complete }) => complete === null || complete.length === 3))
+  const replicas = [late, ...[1, 2, 3].filter(one => one !== late)]
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas }] }]
+  await cluster.node(1).ask(apis.alterPartitionReassignments, 1, { topics, timeoutMs: 5000 })
+  const next = partitionAt(late) as PartitionStore
+  await cluster.until('the late one leads', () => next.leader === late && next.isReady)
+  // It has made the seal file of its copy itself, which so tells of the abort.
+  assert.equal((await next.abortedIn(0 as Offset, 1 as Offset)).length, 1)
+  const committedAt = next.highWatermark
+  await transact(next, 'committed', 1, true)
+  await transact(next, 'committed', 2, false)
+  await cluster.node(late).engine.seal(id, 0)
+  await transact(next, 'newest', 3, true)
+  await cluster.node(late).engine.seal(id, 0)
+  await compactAbove('0')
+  const isCompacted = () =>
+    chain().some(({ sealReason, end }) => sealReason === 'compaction' && (end ?? 0) > committedAt)
+  await cluster.until('that is compacted, too', isCompacted)
+  assert.deepEqual(await readAll(next), ['2 a=1', `${committedAt} committed=x`, `${committedAt + 4} newest=x`])
+})
 
 test('a node of which nothing is heard any more does not hold compaction up, though it had all', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })

@@ -171,7 +171,8 @@ export class Compactor {
       const copy = log.copies.find(one => one.id === segment)
       if (copy?.isFlushed !== true || !this.#hasEnough(facts)) return null
       const isCompacted = facts.sealReason === 'compaction'
-      const cleanedTo = ((isCompacted ? (await sealOf(copy))?.cleanedTo : null) ?? base) as Offset
+      // The seal file of a copy that was repaired says -1.
+      const cleanedTo = Math.max((isCompacted ? (await sealOf(copy))?.cleanedTo : null) ?? base, base) as Offset
       const { bytes, maxTimestamp, leaderEpoch, createdAtMs } = facts
       sealed.push({ id: segment, base, end, bytes, maxTimestamp, leaderEpoch, createdAtMs, cleanedTo })
     }
@@ -190,7 +191,6 @@ export class Compactor {
     try {
       const log = this.#parts.copies.logOf(id)
       const { segmentBytes, indexIntervalBytes, deleteRetentionMs } = topic.settings
-      const end = plan.segments.at(-1)?.end as Offset
       const done = await runRound(plan, {
         log,
         compute,
@@ -198,7 +198,7 @@ export class Compactor {
         segmentBytes,
         indexIntervalBytes,
         deleteRetentionMs,
-        aborted: await partition.abortedIn(plan.segments[0]?.base as Offset, end),
+        abortedIn: (from, to) => partition.abortedIn(from, to),
         producers: partition
           .producers()
           .map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end })),

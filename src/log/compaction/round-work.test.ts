@@ -120,6 +120,7 @@ function compact(batches: readonly WholeBatch[], round: Round = {}, segmentSize 
       nowMs,
       deleteRetentionMs,
       aborted,
+      abortedInDirty: aborted,
       producers: round.producers ?? [],
     },
     { compress, decompress },

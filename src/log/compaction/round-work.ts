@@ -52,7 +52,7 @@ export class Round implements RoundWork<Inherited> {
     this.#codecs = codecs
     this.#map = new OffsetMap(start.records, start.mapBytesMax, start.secret, start.dirtyFrom)
     this.#producers = new Map(start.producers.map(producer => [producer.producerId, producer]))
-    this.#transactions = new Transactions(start.aborted)
+    this.#transactions = new Transactions(start.abortedInDirty)
   }
 
   noteKeys(piece: FilePiece): Offset | null {

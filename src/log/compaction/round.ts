@@ -25,7 +25,8 @@ export interface RoundParts {
   readonly segmentBytes: number
   readonly indexIntervalBytes: number
   readonly deleteRetentionMs: number
-  readonly aborted: readonly AbortedTransaction[]
+  /** Those that have an offset in `[from, to)`. */
+  readonly abortedIn: (from: Offset, to: Offset) => Promise<readonly AbortedTransaction[]>
   readonly producers: readonly LastOfProducer[]
   /** Throws where the work is not wanted any more. */
   readonly check: () => void
@@ -45,10 +46,13 @@ export interface Made extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTime
 
 /** How much went, in all. */
 export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { segments: number }> {
-  const { log, compute, aborted, producers, deleteRetentionMs, mapBytesMax, check } = parts
+  const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = parts
   const { clock, random } = log.store.io
   const { segments, dirtyFrom } = plan
   const dirty = segments.filter(({ end }) => end > dirtyFrom)
+  const end = segments.at(-1)?.end as Offset
+  const aborted = await parts.abortedIn(segments[0]?.base as Offset, end)
+  const abortedInDirty = await parts.abortedIn(dirtyFrom, end)
   const records = await recordsIn(log, dirty)
   const feeding = {
     log,
@@ -61,7 +65,7 @@ export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { 
   const nowMs = clock.nowMs()
   const secret = random.bytes(8)
   const work = compute.compaction<Inherited>({
-    ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted, producers },
+    ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted, abortedInDirty, producers },
   })
   try {
     const mappedEnd = await mapNewest(dirty, work, feeding)
