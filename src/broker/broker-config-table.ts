@@ -390,6 +390,13 @@ const otherConfigs = [
     doc: 'Whether members of a cluster write large runs of batches once, straight to their segment files, as a node by itself does. New, and off until it has been through more: with it three nodes on one machine took 123 MB/s for 80 (2026-12-24).',
   },
   {
+    name: 'tidelog.io.uring',
+    type: 'string',
+    default: 'auto',
+    oneOf: ['auto', 'on', 'off'],
+    doc: 'Whether files are read and written through io_uring, by an add-on in C: `auto` from shortly after the start, `on` from before recovery, for which the start waits. Where it cannot be had, and with `off`, threads do that. Linux 5.12, and a C compiler.',
+  },
+  {
     name: 'tidelog.checksums.add.on',
     type: 'boolean',
     default: 'true',

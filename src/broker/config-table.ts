@@ -15,7 +15,7 @@ export interface ConfigDefinition {
   readonly max?: number
   /** A number between the two that is none of them all the same. */
   readonly excluded?: number
-  /** Of a list: what its items are made of. */
+  /** Of a text: what it may be. Of a list: what its items are made of. */
   readonly oneOf?: readonly string[]
   /** Of a list with `oneOf`: whether it may be empty. */
   readonly mayBeEmpty?: true

@@ -1,39 +1,80 @@
 /**
  * What a broker in a process of its own does by add-ons in C (`machine/add-on.ts`), as soon as this machine is found able to; until then, and else, it does
- * the same without them: checksums (`tidelog.checksums.add.on`), and records that go to consumers out of their files (`tidelog.fetch.sendfile`).
+ * the same without them: io_uring for files (`tidelog.io.uring`), checksums (`tidelog.checksums.add.on`), and records that go to consumers out of their files (`tidelog.fetch.sendfile`).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
 import type { BrokerSettings } from '../broker/configs.ts'
+import type { DataDirLock } from './data-dir-lock.ts'
 import type { Logger } from './log.ts'
+import { type FileCalls, threadCalls } from './machine/file-calls.ts'
+import type { IoRing } from './machine/io-ring.ts'
 import { LentFiles } from './machine/lent-files.ts'
 
 /** A broker that lives no longer, as in a test, starts no compiler; and those who come first after a start have the processors. */
-const sumsAfterMs = 1_000
+const unaskedAfterMs = 1_000
+
+type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing'>
 
 export class AddOns {
   /** Null where nobody wants that. */
   readonly lent: LentFiles | null
-  readonly #wantsSums: boolean
+  readonly #settings: Settings
+  readonly #lock: DataDirLock
   readonly #log: Logger
   readonly #stopping = new AbortController()
   #beginning: Promise<unknown> = Promise.resolve()
+  #ring: IoRing | null = null
 
-  constructor({ fetchSendsFiles, sumsByAddOn }: Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn'>, log: Logger) {
+  /** `lock` is held until this is closed. */
+  constructor(settings: Settings, lock: DataDirLock, log: Logger) {
+    this.#settings = settings
+    this.#lock = lock
     this.#log = log
-    this.#wantsSums = sumsByAddOn
     const onRefused = (errno: number) => this.#noSendFile(`the system refuses it (${getSystemErrorName(-errno)})`)
-    this.lent = fetchSendsFiles ? new LentFiles(onRefused) : null
+    this.lent = settings.fetchSendsFiles ? new LentFiles(onRefused) : null
+  }
+
+  readonly calls = (): FileCalls => this.#ring ?? threadCalls
+
+  /** What the start waits for, before it opens the data directory. */
+  async prepare(signal: AbortSignal): Promise<void> {
+    if (this.#settings.ioRing === 'on') await this.#openRing(signal)
   }
 
   /** Returns at once. */
   begin(): void {
-    this.#beginning = Promise.all([this.lent === null || this.#lend(this.lent), this.#wantsSums && this.#sum()])
+    this.#beginning = Promise.all([this.lent === null || this.#lend(this.lent), this.#beginUnasked()])
   }
 
   async close(): Promise<void> {
     this.#stopping.abort()
     await this.#beginning
+    await this.#ring?.close()
+  }
+
+  /** One after the other: each starts a process. */
+  async #beginUnasked(): Promise<void> {
+    const { signal } = this.#stopping
+    if (!(await sleep(unaskedAfterMs, true, { signal }).catch(() => false))) return
+    if (this.#settings.ioRing === 'auto') await this.#openRing(signal)
+    if (this.#settings.sumsByAddOn && !signal.aborted) await this.#sum()
+  }
+
+  async #openRing(signal: AbortSignal): Promise<void> {
+    const level = this.#settings.ioRing === 'on' ? 'warn' : 'info'
+    const tell = (why: string) => this.#log[level](`files are read and written by threads, without io_uring: ${why}`)
+    try {
+      const { IoRing, loadRing } = await import('./machine/io-ring.ts')
+      const addOn = await loadRing({ tell, signal })
+      if (addOn === null) return
+      const lock = this.#lock.lasting()
+      if (lock === null) return tell('the data directory has no lock that would outlast its writes')
+      this.#ring = new IoRing(addOn, lock, tell)
+      this.#log.info('files are read and written through io_uring')
+    } catch (error) {
+      tell((error as Error).message)
+    }
   }
 
   async #lend(files: LentFiles): Promise<void> {
@@ -54,7 +95,6 @@ export class AddOns {
     // Nobody has asked for it, so it is no warning.
     const tell = (why: string) => this.#log.info(`checksums are computed without the add-on, with more CPU: ${why}`)
     try {
-      await sleep(sumsAfterMs, null, { signal })
       const { useFastSums } = await import('./machine/fast-sums.ts')
       if (await useFastSums({ tell, signal })) this.#log.info('checksums are computed by the add-on')
     } catch (error) {

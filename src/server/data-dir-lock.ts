@@ -10,15 +10,22 @@ import * as fs from 'node:fs/promises'
 import * as net from 'node:net'
 import { join, resolve } from 'node:path'
 import { systemCode, TidelogError } from '../base/errors.ts'
-import { type FileLock, isLock, type NoLock, tryLockFile } from './file-lock.ts'
+import { awaitLockFile, type FileLock, isLock, type LastingLock, type NoLock, tryLockFile } from './file-lock.ts'
 import { locksStayHere } from './mounts.ts'
 
 /** How long the holder of a lock has to say who it is. */
 const introductionMsMax = 500
+/**
+ * How long a start waits for a lock whose holder does not answer. That may be a process that was killed, whose last writes are still on their way
+ * (`machine/io-ring.ts`); nothing tells it from one that lives in another container.
+ */
+const lastWritesMsMax = 5_000
 
 export interface DataDirLock {
   /** Whom it cannot keep out, and why, as a sentence; null where it keeps out everybody. */
   readonly gap: string | null
+  /** For writes that may outlast this process; null where the file has no lock. */
+  lasting(): LastingLock | null
   /** Lets another process have the directory. */
   release(): Promise<void>
 }
@@ -30,13 +37,13 @@ export interface DataDirLock {
 export async function lockDataDir(dataDir: string, platform = process.platform): Promise<DataDirLock> {
   const path = resolve(dataDir)
   const name = await socketName(path, platform)
-  const attempt = await tryLockFile(join(path, '.lock'))
-  if (attempt === 'taken') throw inUse(path, await askHolder(name))
+  const attempt = await lockFile(path, name, platform === 'linux' ? lastWritesMsMax : 0)
   const lock = isLock(attempt) ? attempt : null
   try {
     const socket = await takeSocket(path, name, lock)
     return {
       gap: await gapOf(path, attempt),
+      lasting: () => lock?.lasting() ?? null,
       release: async () => {
         await new Promise<void>(closed => (socket === null ? closed() : socket.close(() => closed())))
         lock?.release()
@@ -46,6 +53,17 @@ export async function lockDataDir(dataDir: string, platform = process.platform):
     lock?.release()
     throw error
   }
+}
+
+async function lockFile(path: string, socketName: string, waitMs: number): Promise<FileLock | NoLock> {
+  const file = join(path, '.lock')
+  const first = await tryLockFile(file)
+  if (first !== 'taken') return first
+  const holder = await askHolder(socketName)
+  // One that is just ending may have let the connection in.
+  const last = holder ? first : await awaitLockFile(file, waitMs)
+  if (last === 'taken') throw inUse(path, holder)
+  return last
 }
 
 async function gapOf(path: string, attempt: FileLock | NoLock): Promise<string | null> {

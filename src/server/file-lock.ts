@@ -4,16 +4,30 @@
  *
  * Node has no call for that; the SQLite inside it takes just such a lock for a transaction that writes. The file stays empty:
  * nothing is ever committed. It must never be deleted, or two processes could lock two files of one name. Nor may this process
- * open it in another way, because closing it would free the lock.
+ * open it in another way than by `lasting`, because closing it would free the lock.
  */
 import { randomBytes } from 'node:crypto'
+import { closeSync, openSync } from 'node:fs'
 import { access, constants, rm } from 'node:fs/promises'
 import type { DatabaseSync } from 'node:sqlite'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { systemCode, TidelogError } from '../base/errors.ts'
 
 export interface FileLock {
+  /** Open until the release. */
+  lasting(): LastingLock
   release(): void
 }
+
+/** Nobody gets the lock while this byte is locked through this descriptor, which the kernel can keep open behind the process. */
+export interface LastingLock {
+  readonly fd: number
+  readonly byte: number
+}
+
+/** SQLite's "pending byte", a part of its file format: it locks that for a moment on its way to any lock, and its holder leaves it alone. */
+const gateByte = 0x4000_0000
+const retryMs = 10
 
 /** `taken` where another process, or this one, has it. */
 export type LockAttempt = FileLock | 'taken' | NoLock
@@ -30,6 +44,14 @@ export async function tryLockFile(path: string): Promise<LockAttempt> {
   // SQLite keeps the system's reason to itself.
   if (!isLock(attempt)) await access(path, constants.R_OK | constants.W_OK).catch(refuseUnlessMissing)
   return attempt
+}
+
+/** For one that was taken: tries again until it is not, for `waitMs` at most. */
+export async function awaitLockFile(path: string, waitMs: number): Promise<LockAttempt> {
+  for (const untilMs = performance.now() + waitMs; ; await sleep(retryMs)) {
+    const attempt = tryLock(path)
+    if (attempt !== 'taken' || performance.now() >= untilMs) return attempt
+  }
 }
 
 const noLocks = 'its volume has no locks'
@@ -70,9 +92,16 @@ function tryLock(path: string): LockAttempt {
   }
   const locked = file
   held.add(locked)
+  let fd: number | null = null
   return {
+    lasting: () => {
+      fd ??= openSync(path, 'r+')
+      return { fd, byte: gateByte }
+    },
     release: () => {
-      if (held.delete(locked)) locked.close()
+      if (!held.delete(locked)) return
+      locked.close()
+      if (fd !== null) closeSync(fd)
     },
   }
 }

@@ -1,15 +1,16 @@
 /**
- * Who gets a data directory finds nothing there that the process before still writes: a killed thread ends its call to the disk first, and only
- * then is the lock free. Recovery relies on it. A write that the kernel carries out in its own name, as for io_uring, goes on behind
- * the process; this is how it would be noticed if Node ever wrote like that.
+ * Who gets a data directory finds nothing there that the process before still writes. Recovery relies on it. A killed thread ends its call to the
+ * disk first, and only then is the lock free; a write through io_uring goes on behind the process, so the ring keeps the lock for so long. This
+ * is also how it would be noticed if Node itself ever wrote like that.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { it } from 'node:test'
+import { it, type TestContext } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { ways } from '../../test/support/both-ways.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { lockDataDir } from './data-dir-lock.ts'
 import { alignedMemory } from './machine/aligned-memory.ts'
@@ -20,7 +21,15 @@ const writeBytes = 128 << 20
 const blockBytes = 4096
 const moduleOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
 
-it('what a killed process was writing is written, or never will be, when its data directory is free', async t => {
+for (const { name, setting, skip } of ways) {
+  it(
+    `what a killed process was writing ${name} is written, or never will be, when its data directory is free`,
+    { skip },
+    t => killWriter(t, setting === 'on'),
+  )
+}
+
+async function killWriter(t: TestContext, hasRing: boolean): Promise<void> {
   await using dir = await tempDir()
   const path = join(dir.path, 'journal')
   // As files of the journal are: written before.
@@ -33,7 +42,7 @@ it('what a killed process was writing is written, or never will be, when its dat
     return block[0] !== 0
   }
   const lastBlock = writeBytes - 2 * blockBytes
-  const writer = spawn(process.execPath, ['--input-type=module', '-e', writingFrom(dir.path, path)], {
+  const writer = spawn(process.execPath, ['--input-type=module', '-e', writingFrom(dir.path, path, hasRing)], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })
   t.after(() => writer.kill('SIGKILL'))
@@ -43,34 +52,26 @@ it('what a killed process was writing is written, or never will be, when its dat
     await turn()
   }
   writer.kill('SIGKILL')
-  const lock = await lockWhenFree(dir.path)
+  await ended
+  const lock = await lockDataDir(dir.path)
   const atFirst = isWritten(lastBlock)
   // The system cuts a file when nobody writes past its cache any more.
   fs.ftruncateSync(fd, writeBytes - blockBytes)
   assert.equal(isWritten(lastBlock), atFirst, 'nothing was written after the directory had become free')
-  await ended
   await lock.release()
   fs.closeSync(fd)
-})
+}
 
-function writingFrom(dataDir: string, path: string): string {
+function writingFrom(dataDir: string, path: string, hasRing: boolean): string {
   return `
-    import * as fs from 'node:fs'
     const { lockDataDir } = await import(${moduleOf('./data-dir-lock.ts')})
     const { alignedMemory } = await import(${moduleOf('./machine/aligned-memory.ts')})
     const { openDirect } = await import(${moduleOf('./machine/direct-writes.ts')})
-    await lockDataDir(${JSON.stringify(dataDir)})
+    const { threadCalls } = await import(${moduleOf('./machine/file-calls.ts')})
+    const { IoRing, loadRing } = await import(${moduleOf('./machine/io-ring.ts')})
+    const lock = await lockDataDir(${JSON.stringify(dataDir)})
+    const calls = ${hasRing} ? new IoRing(await loadRing({ tell: console.error }), lock.lasting(), console.error) : threadCalls
     const fd = await openDirect(${JSON.stringify(path)})
-    fs.writev(fd, [alignedMemory(${writeBytes}).fill(1)], 0, () => {})
+    calls.write(fd, [alignedMemory(${writeBytes}).fill(1)], 0)
     setInterval(() => {}, 1000)`
-}
-
-async function lockWhenFree(dataDir: string) {
-  for (;;) {
-    try {
-      return await lockDataDir(dataDir)
-    } catch (error) {
-      assert.equal((error as NodeJS.ErrnoException).code, 'DATA_DIR_IN_USE')
-    }
-  }
 }

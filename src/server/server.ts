@@ -34,6 +34,7 @@ import { LoginLog } from './login-log.ts'
 import { nodeClock } from './machine/clock.ts'
 import { NodeCompute } from './machine/compute.ts'
 import { nodeDisk } from './machine/disk.ts'
+import { threadCalls } from './machine/file-calls.ts'
 import { nodeRandom } from './machine/random.ts'
 import { makeCertificate } from './make-certificate.ts'
 import { openFilesLimit } from './open-files.ts'
@@ -113,11 +114,15 @@ export class Server implements AsyncDisposable {
     await using opening = new Opened()
     const startedAtMs = nodeClock.nowMs()
     const place = inside?.disk === undefined ? `data directory ${settings.dataDir}` : 'memory'
+    let addOns: AddOns | null = null
     if (inside?.disk === undefined) {
       const { dataDir, acceptDataLoss, restore, shards } = settings
       const warn = (message: string) => log.warn({ component: 'storage' }, message)
       const lock = await takeDataDir(dataDir, { acceptDataLoss, restore: restore !== false, shards, warn })
       opening.defer(() => lock.release())
+      // A broker inside a program may be put away while clients read, and compiles nothing there.
+      if (inside === undefined) addOns = new AddOns(settings.broker.settings, lock, log.child({ component: 'storage' }))
+      opening.defer(() => addOns?.close())
     }
     const tlsLog = log.child({ component: 'tls' })
     if (settings.makesCertificate) await makeCertificate(settings, tlsLog)
@@ -182,12 +187,9 @@ export class Server implements AsyncDisposable {
         { component: 'storage' },
         'the journal goes through the page cache, as this file system or the memory of this process allows no direct writes: producing takes more CPU',
       )
-    // A broker inside a program may be put away while clients read, and compiles nothing there.
-    const addOns =
-      inside === undefined ? new AddOns(settings.broker.settings, log.child({ component: 'storage' })) : null
-    if (addOns !== null) opening.defer(() => addOns.close())
-    const lent = addOns?.lent ?? null
-    let disk = inside?.disk ?? nodeDisk(settings.dataDir, { onUnsyncedFolders, onCachedWrites, lent })
+    await addOns?.prepare(signal)
+    const { lent, calls } = addOns ?? { lent: null, calls: () => threadCalls }
+    let disk = inside?.disk ?? nodeDisk(settings.dataDir, { onUnsyncedFolders, onCachedWrites, lent, calls })
     const onWait = (until: string | null) => health.waiting(until)
     if (store !== null && inside?.disk === undefined) {
       await settleStore({ settings, store, disk, clock: nodeClock, random: nodeRandom, log, onWait, signal })

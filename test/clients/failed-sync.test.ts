@@ -1,10 +1,12 @@
 /**
  * A sync that fails. The kernel may have dropped what it could not write, and says so only once: the process must not
- * acknowledge anything any more, and must end. strace stands in for the broken disk.
+ * acknowledge anything any more, and must end. strace stands in for the broken disk, and so does a loop device that fails.
  */
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { buildBatch } from '../../src/wire/build-batch.ts'
+import { ways } from '../support/both-ways.ts'
+import { FailingDrive, withoutFailingDrive } from '../support/failing-drive.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Commits, lookAtCommits, spawnFailing, spawnTraced, withoutStrace } from '../support/strace.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -27,32 +29,64 @@ describe('a failed sync', { skip: withoutStrace }, () => {
   for (const nth of [1, 2, 10, 50]) {
     it(`(number ${nth} after the start) ends the process with exit 70 and one line, and nothing false was acknowledged`, async () => {
       await using dir = await tempDir()
-      const acknowledged: string[] = []
-      {
-        await using tidelog = spawnFailing(dir, commits, 'EIO', [nth])
-        await tidelog.ready()
-        await using client = await KafkaClient.connect(tidelog.port)
-        try {
-          await client.createTopic('tides')
-          for (let i = 0; ; i++) {
-            const value = `value ${i}`
-            const { error } = await client.produce('tides', 0, buildBatch([{ value, timestampMs: Date.now() }]))
-            assert.equal(error, 'NONE')
-            acknowledged.push(value)
-          }
-        } catch (error) {
-          assert.equal((error as Error).name, 'ConnectionClosed')
-        }
-        assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
-        const [line, ...more] = tidelog.logged('fatal')
-        assert.match(line ?? '', /EIO/)
-        assert.deepEqual(more, [])
-      }
-      await using tidelog = await Tidelog.start({ dataDir: `${dir.path}/data` })
-      await using client = await KafkaClient.connect(tidelog.port)
-      const records =
-        acknowledged.length === 0 ? [] : (await client.readAll('tides', 0)).flatMap(batch => batch.records)
-      assert.deepEqual(records.map(({ value }) => String(value)).slice(0, acknowledged.length), acknowledged)
+      await using tidelog = spawnFailing(dir, commits, 'EIO', [nth])
+      await tidelog.ready()
+      await mustHave(tidelog.dataDir, await produceToTheEnd(tidelog, /EIO/))
     })
   }
 })
+
+describe('a drive that fails', { skip: withoutFailingDrive }, () => {
+  for (const { name, setting, skip } of ways) {
+    for (const flush of ['sync', 'relaxed']) {
+      it(`ends a process that writes ${name} with exit 70 and one line (tidelog.flush=${flush})`, {
+        skip,
+      }, async () => {
+        using drive = new FailingDrive()
+        const dataDir = `${drive.path}/data`
+        await using tidelog = await Tidelog.start({ dataDir, set: { 'tidelog.io.uring': setting } })
+        const acknowledged = await produceToTheEnd(tidelog, /EIO|EROFS/, { 'tidelog.flush': flush }, count => {
+          if (count === 30) drive.fail()
+        })
+        assert.ok(acknowledged.length >= 30)
+        drive.replug()
+        // What is acknowledged before its sync may go with the drive.
+        await mustHave(dataDir, flush === 'sync' ? acknowledged : acknowledged.slice(0, 28))
+      })
+    }
+  }
+})
+
+/** Resolves to what was acknowledged before the process ended. */
+async function produceToTheEnd(
+  tidelog: Tidelog,
+  why: RegExp,
+  configs: Readonly<Record<string, string>> = {},
+  onAcknowledged: (count: number) => void = () => undefined,
+): Promise<string[]> {
+  const acknowledged: string[] = []
+  await using client = await KafkaClient.connect(tidelog.port)
+  try {
+    await client.createTopic('tides', 1, configs)
+    for (let i = 0; ; i++) {
+      const value = `value ${i}`
+      const { error } = await client.produce('tides', 0, buildBatch([{ value, timestampMs: Date.now() }]))
+      assert.equal(error, 'NONE')
+      onAcknowledged(acknowledged.push(value))
+    }
+  } catch (error) {
+    assert.equal((error as Error).name, 'ConnectionClosed', String(error))
+  }
+  assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
+  const [line, ...more] = tidelog.logged('fatal')
+  assert.match(line ?? '', why)
+  assert.deepEqual(more, [])
+  return acknowledged
+}
+
+async function mustHave(dataDir: string, acknowledged: readonly string[]): Promise<void> {
+  await using tidelog = await Tidelog.start({ dataDir })
+  await using client = await KafkaClient.connect(tidelog.port)
+  const records = acknowledged.length === 0 ? [] : (await client.readAll('tides', 0)).flatMap(batch => batch.records)
+  assert.deepEqual(records.map(({ value }) => String(value)).slice(0, acknowledged.length), acknowledged)
+}

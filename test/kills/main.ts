@@ -3,6 +3,8 @@
  *
  *     npm run kills                    one node
  *     npm run kills -- --cluster       three
+ *
+ * Lives of a broker go to their files through io_uring and by threads in turns, unless `TEST_IO_URING` says `on` or `off`.
  */
 import { spawnSync } from 'node:child_process'
 import { globSync } from 'node:fs'
@@ -14,5 +16,6 @@ const files = globSync(join(import.meta.dirname, '*.test.ts')).filter(
   path => basename(path).startsWith('cluster') === isCluster,
 )
 const args = ['--test', '--test-reporter=spec', ...words, ...files]
-const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' })
+const env = { TEST_IO_URING: 'turns', ...process.env }
+const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit', env })
 process.exitCode = status ?? (signal === null ? 1 : 128)

@@ -6,7 +6,7 @@ import { Tidelog, type TidelogOptions } from './tidelog.ts'
 import { skipWithout } from './tools.ts'
 
 /**
- * `inject` is what strace takes after `inject=`: `fdatasync:error=EIO:when=3+`. One thread for files makes counts exact, and strace
+ * `inject` is what strace takes after `inject=`: `fdatasync:error=EIO:when=3+`. One thread for files, and no io_uring, makes counts exact, and strace
  * is the grandchild, so that signals and exit codes are tidelog's own. What was called is in `strace` in the folder.
  */
 export function spawnTraced(
@@ -22,7 +22,7 @@ export function spawnTraced(
     dataDir: `${dir.path}/data`,
     env: { UV_THREADPOOL_SIZE: '1' },
     under: ['strace', '-D', '-f', '-qq', '-o', `${dir.path}/strace`, '-e', `trace=${trace}`, ...injections],
-    ...(set === undefined ? {} : { set }),
+    set: { 'tidelog.io.uring': 'off', ...set },
   })
 }
 

@@ -238,11 +238,24 @@ export async function runTidelog(
 }
 
 function flagsOf({ dataDir, port = 0, flags = [], set = {}, ...doors }: TidelogOptions): string[] {
-  const settings = Object.entries(set).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+  const settings = Object.entries({ ...wayToFiles(doors), ...set }).flatMap(([name, value]) => [
+    '--set',
+    `${name}=${value}`,
+  ])
   const { textPort = 'off', httpPort = 'off' } = doors
   const text = textPort === null ? [] : ['--text-port', String(textPort)]
   const http = httpPort === null ? [] : ['--http-port', String(httpPort)]
   return ['--data-dir', dataDir, '--port', String(port), ...text, ...http, ...settings, ...flags]
+}
+
+let starts = 0
+
+/** `TEST_IO_URING`: `on` or `off` for all brokers of a run whose test does not say; `turns` for one after the other. */
+function wayToFiles({ program: other }: Pick<TidelogOptions, 'program'>): TidelogOptions['set'] {
+  const { TEST_IO_URING: way } = process.env
+  if (!way || other !== undefined) return {}
+  // Each way follows each, and itself.
+  return { 'tidelog.io.uring': way === 'turns' ? (starts++ % 4 < 2 ? 'on' : 'off') : way }
 }
 
 /** The test run's own environment, without settings that somebody has made for a tidelog of theirs. */

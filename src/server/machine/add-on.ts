@@ -34,8 +34,8 @@ export interface LoadOptions {
 export interface AddOn {
   /** Of its source, without `.c`. */
   readonly name: string
-  /** What a child process does with it, as `addOn`, and what that is to print. `source`: the path of a file that is at hand. */
-  readonly trial: (source: string) => Promise<{ readonly program: string; readonly prints: Buffer }>
+  /** What a child process does with it, as `addOn`, and what that is to print. `source`: a file that it may read; `folder`: one that it may write to. */
+  readonly trial: (source: string, folder: string) => Promise<{ readonly program: string; readonly prints: Buffer }>
 }
 
 /** Its path, for other threads, and what it exports. Null where it cannot be had. */
@@ -145,7 +145,7 @@ async function mustBeOwn(folder: string): Promise<void> {
 
 /** In a process of its own, which may end as it likes. */
 async function mustWork(path: string, { trial, source }: Found, running: Running): Promise<void> {
-  const { program, prints } = await trial(source)
+  const { program, prints } = await trial(source, dirname(path))
   const whole = `
     const loaded = { exports: {} }
     process.dlopen(loaded, ${JSON.stringify(path)})
@@ -166,7 +166,7 @@ function reasonOf(error: unknown): string {
   const told = String(stderr)
     .split('\n')
     .find(line => /error: /i.test(line))
-  if (told !== undefined) return told.trim()
+  if (told !== undefined) return told.trim().replace(/^Error: /, '')
   if (cmd !== undefined && signal) return `${basename(cmd.split(' ', 1)[0] as string)} ended with ${signal}`
   return message.split('\n', 2).join(' ').trim()
 }

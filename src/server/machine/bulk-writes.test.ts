@@ -3,7 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { describe, it } from 'node:test'
+import { it } from 'node:test'
+import { describeBothWays } from '../../../test/support/both-ways.ts'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { skipWithout } from '../../../test/support/tools.ts'
 import { Prng } from '../../base/prng.ts'
@@ -13,11 +14,11 @@ import { nodeDisk } from './disk.ts'
 const mib = 1 << 20
 const isKnown = process.platform === 'linux' && [0xef53, 0x58465342].includes(statfsSync(tmpdir()).type)
 
-describe('long writes', () => {
+describeBothWays('long writes', calls => {
   it('show at once to all readers, whatever is written, read, cut and written again meanwhile', async () => {
     await using dir = await tempDir()
     const prng = new Prng(7)
-    const file = await nodeDisk(dir.path, { readersGoneMs: 0 }).open('log', 'create')
+    const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
     const expected = randomBytes(prng, 50 * mib)
     let end = 0
     const readers = [1, 2, 3].map(() => ({ at: 0 }))
@@ -43,7 +44,7 @@ describe('long writes', () => {
   const skip = !isKnown ? 'needs ext4 or XFS' : skipWithout('fincore')
   it('and their first reader leave the page cache alone; the second fills it', { skip }, async () => {
     await using dir = await tempDir()
-    const file = await nodeDisk(dir.path, { readersGoneMs: 0 }).open('log', 'create')
+    const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
     const cachedBytes = () => {
       const { stdout } = spawnSync('fincore', ['-nb', '-o', 'RES', join(dir.path, 'log')], { encoding: 'utf8' })
       return Number(stdout)
@@ -63,7 +64,7 @@ describe('long writes', () => {
 
   it('go through the page cache while somebody reads files', { skip }, async () => {
     await using dir = await tempDir()
-    const disk = nodeDisk(dir.path, { readersGoneMs: 60_000 })
+    const disk = nodeDisk(dir.path, { calls, readersGoneMs: 60_000 })
     const [read, written] = [await disk.open('read', 'create'), await disk.open('written', 'create')]
     await read.write([Buffer.alloc(100_000)], 0)
     await read.read(Buffer.alloc(100_000), 0)
@@ -77,7 +78,7 @@ describe('long writes', () => {
     await using dir = await tempDir()
     const openFiles = () => (process.platform === 'linux' ? readdirSync('/proc/self/fd').length : 0)
     const before = openFiles()
-    const file = await nodeDisk(dir.path, { readersGoneMs: 0 }).open('log', 'create')
+    const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
     await file.write([Buffer.alloc(8 * mib)], 0)
     await file.read(Buffer.alloc(100_000), 0)
     await file.close()

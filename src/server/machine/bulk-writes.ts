@@ -9,6 +9,8 @@
 import * as fs from 'node:fs'
 import { systemCode } from '../../base/errors.ts'
 import { giveMemory, takeMemory } from './aligned-memory.ts'
+import { writeAligned } from './direct-writes.ts'
+import type { FileCalls } from './file-calls.ts'
 
 /**
  * Shorter writes are not worth it. Runs are as long only while more is produced than the flusher writes at its ease: then the time of
@@ -54,13 +56,18 @@ export function wholeBlocks(position: number, bytes: number): { readonly from: n
 }
 
 /** Writes whole blocks past the cache. False where the system refuses to: then nothing is known of them, and all are to be written. */
-export async function writeBulk(fd: number, chunks: readonly Buffer[], position: number): Promise<boolean> {
+export async function writeBulk(
+  calls: FileCalls,
+  fd: number,
+  chunks: readonly Buffer[],
+  position: number,
+): Promise<boolean> {
   const direct = await openAnew(fd)
   if (direct === null) return false
   const memory = takeMemory()
   try {
     if (memory === null) return false
-    await writeThrough(direct, memory, chunks, position)
+    await writeThrough(calls, direct, memory, chunks, position)
     return true
   } catch (error) {
     if (systemCode(error) === 'EINVAL') return false
@@ -71,7 +78,13 @@ export async function writeBulk(fd: number, chunks: readonly Buffer[], position:
   }
 }
 
-async function writeThrough(fd: number, memory: Buffer, chunks: readonly Buffer[], position: number): Promise<void> {
+async function writeThrough(
+  calls: FileCalls,
+  fd: number,
+  memory: Buffer,
+  chunks: readonly Buffer[],
+  position: number,
+): Promise<void> {
   let at = position
   let held = 0
   for (const chunk of chunks) {
@@ -80,12 +93,12 @@ async function writeThrough(fd: number, memory: Buffer, chunks: readonly Buffer[
       held += count
       from += count
       if (held < memory.length) continue
-      await writeAligned(fd, memory, at)
+      await writeAligned(calls, fd, memory, at, blockBytes)
       at += held
       held = 0
     }
   }
-  if (held > 0) await writeAligned(fd, memory.subarray(0, held), at)
+  if (held > 0) await writeAligned(calls, fd, memory.subarray(0, held), at, blockBytes)
 }
 
 /** For one write: a descriptor that stays open for each file would take many. */
@@ -95,16 +108,4 @@ function openAnew(fd: number): Promise<number | null> {
       resolve(error === null ? direct : null),
     )
   })
-}
-
-async function writeAligned(fd: number, bytes: Buffer, position: number): Promise<void> {
-  for (let done = 0; done < bytes.length; ) {
-    const count = await new Promise<number>((resolve, reject) => {
-      fs.write(fd, bytes, done, bytes.length - done, position + done, (error, count) =>
-        error === null ? resolve(count) : reject(error),
-      )
-    })
-    // A short write may end anywhere; the next one has to begin at a block.
-    done += count === bytes.length - done ? count : count - (count % blockBytes)
-  }
 }

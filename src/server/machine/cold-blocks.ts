@@ -8,6 +8,7 @@
 import { invariant } from '../../base/invariant.ts'
 import { alignedMemory } from './aligned-memory.ts'
 import { readDirect } from './direct-reads.ts'
+import type { FileCalls } from './file-calls.ts'
 
 const blockBytes = 1 << 20
 const blocksMax = 32
@@ -32,13 +33,15 @@ let blocks: readonly Block[] | null = null
 
 /** What of a file is cold: written past the page cache through this descriptor, and not read since. */
 export class ColdBlocks {
+  readonly #calls: () => FileCalls
   readonly #fd: number
   /** Numbers of blocks. */
   readonly #cold = new Set<number>()
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
 
-  constructor(fd: number) {
+  constructor(calls: () => FileCalls, fd: number) {
+    this.#calls = calls
     this.#fd = fd
   }
 
@@ -104,7 +107,7 @@ export class ColdBlocks {
     block.index = index
     this.#held.set(index, block)
     block.users++
-    const loading = readDirect(this.#fd, block.memory, index * blockBytes).then(count => {
+    const loading = readDirect(this.#calls(), this.#fd, block.memory, index * blockBytes).then(count => {
       const isWhole = count === blockBytes
       block.users--
       this.#loading.delete(loading)

@@ -7,6 +7,7 @@
  */
 import * as fs from 'node:fs'
 import { giveMemory, lentBytes, takeMemory } from './aligned-memory.ts'
+import { type FileCalls, lengthOf } from './file-calls.ts'
 
 const { O_RDWR, O_DIRECT, O_DSYNC } = fs.constants
 /** Of most drives. One that wants more refuses the read that tries it. */
@@ -38,31 +39,36 @@ export function isAligned(chunks: readonly Buffer[], position: number): boolean 
 }
 
 /** Of what is aligned. The chunks are copied before this returns. False: there is no memory for it now, and nothing is written. */
-export async function writeDirect(fd: number, chunks: readonly Buffer[], position: number): Promise<boolean> {
-  const memory = takeMemory()
+export async function writeDirect(
+  calls: FileCalls,
+  fd: number,
+  chunks: readonly Buffer[],
+  position: number,
+): Promise<boolean> {
+  const lent = calls.lend(lengthOf(chunks))
+  const memory = lent ?? takeMemory()
   if (memory === null) return false
   let bytes = 0
   for (const chunk of chunks) bytes += chunk.copy(memory, bytes)
   try {
-    for (let done = 0; done < bytes; ) {
-      const count = await writeOnce(fd, memory.subarray(done, bytes), position + done)
-      // A short write may end anywhere; the next one has to begin at a sector.
-      done += count === bytes - done ? count : count - (count % alignedBytes)
-    }
+    await writeAligned(calls, fd, memory.subarray(0, bytes), position, alignedBytes)
     return true
   } finally {
-    giveMemory(memory)
+    if (lent === null) giveMemory(memory)
+    else calls.giveBack(lent)
   }
 }
 
-function writeOnce(fd: number, bytes: Buffer, position: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    fs.writev(fd, [bytes], position, (error, count) => (error === null ? resolve(count) : reject(error)))
-  })
-}
-
-export function lengthOf(chunks: readonly Buffer[]): number {
-  let bytes = 0
-  for (const chunk of chunks) bytes += chunk.length
-  return bytes
+/** A short write may end anywhere; the next one has to begin at a multiple of `unitBytes`. */
+export async function writeAligned(
+  calls: FileCalls,
+  fd: number,
+  bytes: Buffer,
+  position: number,
+  unitBytes: number,
+): Promise<void> {
+  for (let done = 0; done < bytes.length; ) {
+    const count = await calls.write(fd, [done === 0 ? bytes : bytes.subarray(done)], position + done)
+    done += count === bytes.length - done ? count : count - (count % unitBytes)
+  }
 }

@@ -2,19 +2,20 @@ import assert from 'node:assert/strict'
 import { link, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after, before, describe, it } from 'node:test'
+import { after, before, it } from 'node:test'
+import { describeBothWays } from '../../../test/support/both-ways.ts'
 import { Prng } from '../../base/prng.ts'
 import type { Disk } from '../../io/disk.ts'
 import { giveMemory, takeMemory } from './aligned-memory.ts'
 import { nodeDisk, spaceOf } from './disk.ts'
 
-describe('the machine’s disk', () => {
+describeBothWays('the machine’s disk', calls => {
   let root: string
   let disk: Disk
 
   before(async () => {
     root = await mkdtemp(join(tmpdir(), 'tidelog-disk-'))
-    disk = nodeDisk(root)
+    disk = nodeDisk(root, { calls })
   })
   after(() => rm(root, { recursive: true }))
 

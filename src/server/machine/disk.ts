@@ -1,7 +1,4 @@
-/**
- * A folder of the machine's file system as a `Disk`. Built on the callback API of `node:fs`, which costs a third less per
- * call than file handles: the journal writes and syncs thousands of times a second.
- */
+/** A folder of the machine's file system as a `Disk`. */
 import * as fs from 'node:fs'
 import { join, resolve as resolvePath } from 'node:path'
 import { invariant } from '../../base/invariant.ts'
@@ -10,15 +7,13 @@ import { topicsFolder } from '../../log/paths.ts'
 import { bulkBytesMin, FileReaders, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
 import { ColdBlocks } from './cold-blocks.ts'
 import { readDirect } from './direct-reads.ts'
-import { isAligned, lengthOf, openDirect, writeDirect } from './direct-writes.ts'
+import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
+import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file-calls.ts'
 import { syncFolder } from './folder-sync.ts'
 import { cutBytes, type LentFiles, type SendFile } from './lent-files.ts'
 import { OneATurn } from './one-a-turn.ts'
 import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
-
-/** What one `writev` takes at most (Linux's and macOS's IOV_MAX). */
-const chunksPerWriteMax = 1024
 
 /** Consumers read so much at once, or more. */
 const longReadBytesMin = 64 * 1024
@@ -51,11 +46,13 @@ export interface NodeDiskOptions {
   readonly readersGoneMs?: number
   /** Left out where no files are lent. */
   readonly lent?: LentFiles | null
+  /** Asked for each call, as a ring may come while files are open. By threads where it is left out. */
+  readonly calls?: () => FileCalls
 }
 
 /** The disk whose paths are relative to `root`, a folder that exists. */
 export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
-  const { readersGoneMs = 10_000, lent = null } = options
+  const { readersGoneMs = 10_000, lent = null, calls = () => threadCalls } = options
   const readers = new FileReaders(readersGoneMs)
   const waiters = new Waiters()
   let tellUnsynced = options.onUnsyncedFolders
@@ -72,7 +69,7 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
     open: (path, mode) =>
       new Promise((resolve, reject) => {
         fs.open(at(path), openFlags[mode], 0o644, (error, fd) =>
-          error ? reject(error) : resolve(new NodeFile(at(path), fd, { readers, waiters, lent, onCached })),
+          error ? reject(error) : resolve(new NodeFile(at(path), fd, { calls, readers, waiters, lent, onCached })),
         )
       }),
 
@@ -132,6 +129,7 @@ class Waiters {
 
 /** What the files of a disk have in common. */
 interface Shared {
+  readonly calls: () => FileCalls
   readonly readers: FileReaders
   readonly waiters: Waiters
   readonly lent: LentFiles | null
@@ -144,6 +142,7 @@ class NodeFile implements DiskFile {
   /** Another descriptor of the file, whose writes return when they are on stable storage; null where there is none. */
   #synced: Promise<Synced | null> | null = null
   #takesBulk: Promise<boolean> | null = null
+  readonly #calls: () => FileCalls
   readonly #cold: ColdBlocks
   readonly #readers: FileReaders
   readonly #waiters: Waiters
@@ -154,14 +153,15 @@ class NodeFile implements DiskFile {
   #onGivenBack: (() => void) | null = null
   #closed = false
 
-  constructor(path: string, fd: number, { readers, waiters, lent, onCached }: Shared) {
+  constructor(path: string, fd: number, { calls, readers, waiters, lent, onCached }: Shared) {
     this.#path = path
     this.#fd = fd
+    this.#calls = calls
     this.#readers = readers
     this.#waiters = waiters
     this.#lent = lent
     this.#onCached = onCached
-    this.#cold = new ColdBlocks(fd)
+    this.#cold = new ColdBlocks(calls, fd)
   }
 
   async read(target: Buffer, position: number): Promise<number> {
@@ -169,54 +169,66 @@ class NodeFile implements DiskFile {
     if (target.length >= longReadBytesMin) {
       this.#readers.note()
       const isCold = await this.#cold.read(target, position)
-      const count = isCold ? target.length : await readAll(fd, target, position, this.#waiters)
+      const count = isCold ? target.length : await readAll(this.#calls(), fd, target, position, this.#waiters)
       if (count >= turnBytesMin) await longReads.take()
       return count
     }
-    return readAll(fd, target, position, this.#waiters)
+    return readAll(this.#calls(), fd, target, position, this.#waiters)
   }
 
   async scan(target: Buffer, position: number): Promise<number> {
     this.#takesBulk ??= takesBulk(this.#openDescriptor())
-    const count = ((await this.#takesBulk) && (await readDirect(this.#openDescriptor(), target, position))) || 0
+    const count =
+      ((await this.#takesBulk) && (await readDirect(this.#calls(), this.#openDescriptor(), target, position))) || 0
     // Nearly always there is no more: the file has ended.
-    return count + (await readAll(this.#openDescriptor(), target.subarray(count), position + count, this.#waiters))
+    return (
+      count +
+      (await readAll(this.#calls(), this.#openDescriptor(), target.subarray(count), position + count, this.#waiters))
+    )
   }
 
   async write(chunks: readonly Buffer[], position: number): Promise<void> {
     const fd = this.#openDescriptor()
     this.#cold.forgetFrom(position)
     const bytes = lengthOf(chunks)
-    if (bytes < bulkBytesMin || this.#readers.areAny) return writeAll(fd, chunks, position)
+    if (bytes < bulkBytesMin || this.#readers.areAny) return writeAll(this.#calls(), fd, chunks, position)
     this.#takesBulk ??= takesBulk(fd)
-    if (!(await this.#takesBulk)) return writeAll(fd, chunks, position)
+    if (!(await this.#takesBulk)) return writeAll(this.#calls(), fd, chunks, position)
     const { from, to } = wholeBlocks(position, bytes)
-    await writeAll(fd, stretchOf(chunks, 0, from - position), position)
+    await writeAll(this.#calls(), fd, stretchOf(chunks, 0, from - position), position)
     const whole = stretchOf(chunks, from - position, to - position)
-    if (await writeBulk(fd, whole, from)) this.#cold.note(from, to)
-    else await writeAll(fd, whole, from)
-    await writeAll(fd, stretchOf(chunks, to - position, bytes), to)
+    if (await writeBulk(this.#calls(), fd, whole, from)) this.#cold.note(from, to)
+    else await writeAll(this.#calls(), fd, whole, from)
+    await writeAll(this.#calls(), fd, stretchOf(chunks, to - position, bytes), to)
   }
 
   async writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
     this.#openDescriptor()
     this.#waiters.note()
-    noteSyncedWrite(lengthOf(chunks))
+    const bytes = lengthOf(chunks)
+    noteSyncedWrite(bytes)
     this.#cold.forgetFrom(position)
     if (writesSynced) this.#synced ??= openSynced(this.#path, this.#onCached)
     const synced = await this.#synced
-    if (synced?.isDirect === true && isAligned(chunks, position) && (await writeDirect(synced.fd, chunks, position)))
+    if (
+      synced?.isDirect === true &&
+      isAligned(chunks, position) &&
+      (await writeDirect(this.#calls(), synced.fd, chunks, position))
+    )
       return
     // Of several calls each would wait for the disk.
-    if (synced?.isDirect === false && chunks.length <= chunksPerWriteMax) return writeAll(synced.fd, chunks, position)
-    await this.write(chunks, position)
+    if (synced?.isDirect === false && chunks.length <= chunksPerWriteMax)
+      return writeAll(this.#calls(), synced.fd, chunks, position)
+    if (chunks.length > 0 && chunks.length <= chunksPerWriteMax && bytes < bulkBytesMin) {
+      const count = await this.#calls().writeAndSync(this.#openDescriptor(), chunks, position)
+      if (count === bytes) return
+      await this.write(afterWritten(chunks, count), position + count)
+    } else await this.write(chunks, position)
     return this.sync()
   }
 
-  /** fdatasync writes the size, too, where it changed (fdatasync(2)); on macOS libuv asks for a full flush of the drive. */
   sync(): Promise<void> {
-    const fd = this.#openDescriptor()
-    return settled(done => fs.fdatasync(fd, done))
+    return this.#calls().sync(this.#openDescriptor())
   }
 
   truncate(size: number): Promise<void> {
@@ -256,7 +268,7 @@ class NodeFile implements DiskFile {
     let isLent = true
     return {
       send: (...what) => this.#send(send, ...what),
-      read: (target, position) => readAll(fd, target, position, this.#waiters),
+      read: (target, position) => readAll(this.#calls(), fd, target, position, this.#waiters),
       giveBack: () => {
         if (!isLent) return
         isLent = false
@@ -319,40 +331,34 @@ async function openSynced(path: string, onCached: () => void): Promise<Synced | 
 }
 
 /** As much as the file has of it; in pieces while somebody waits. */
-function readAll(fd: number, target: Buffer, position: number, waiters: Waiters): Promise<number> {
-  return new Promise((resolve, reject) => {
-    let done = 0
-    const next = () => {
-      const left = target.length - done
-      const bytes = left > readPieceBytes && waiters.areAny ? readPieceBytes : left
-      fs.read(fd, target, done, bytes, position + done, onRead)
-    }
-    const onRead = (error: Error | null, count: number) => {
-      if (error !== null) return reject(error)
-      done += count
-      return count === 0 || done === target.length ? resolve(done) : next()
-    }
-    if (target.length === 0) resolve(0)
-    else next()
-  })
+async function readAll(
+  calls: FileCalls,
+  fd: number,
+  target: Buffer,
+  position: number,
+  waiters: Waiters,
+): Promise<number> {
+  let done = 0
+  while (done < target.length) {
+    const left = target.length - done
+    const bytes = left > readPieceBytes && waiters.areAny ? readPieceBytes : left
+    const count = await calls.read(
+      fd,
+      bytes === target.length ? target : target.subarray(done, done + bytes),
+      position + done,
+    )
+    if (count === 0) break
+    done += count
+  }
+  return done
 }
 
-function writeAll(fd: number, chunks: readonly Buffer[], position: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let rest = chunks
-    let at = position
-    const next = () => {
-      const now = rest.length > chunksPerWriteMax ? rest.slice(0, chunksPerWriteMax) : (rest as Buffer[])
-      fs.writev(fd, now, at, (error, count) => {
-        if (error !== null) return reject(error)
-        rest = afterWritten(rest, count)
-        at += count
-        return rest.length === 0 ? resolve() : next()
-      })
-    }
-    if (rest.length === 0) resolve()
-    else next()
-  })
+async function writeAll(calls: FileCalls, fd: number, chunks: readonly Buffer[], position: number): Promise<void> {
+  for (let rest = chunks, at = position; rest.length > 0; ) {
+    const count = await calls.write(fd, rest.length > chunksPerWriteMax ? rest.slice(0, chunksPerWriteMax) : rest, at)
+    rest = afterWritten(rest, count)
+    at += count
+  }
 }
 
 /** The bytes `[from, to)` of all chunks in order. */

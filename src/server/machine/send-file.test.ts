@@ -100,7 +100,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     assert.equal(reasons[1], 'there is no C compiler (cc)')
     assert.equal(reasons[2], 'a.c:1: fatal error: no such header')
     assert.equal(reasons[3], 'cc ended with SIGKILL')
-    assert.match(reasons[4] ?? '', /^Error: .*send-file.*: (file too short|invalid ELF header|Exec format error)/)
+    assert.match(reasons[4] ?? '', /^\/.*send-file.*: (file too short|invalid ELF header|Exec format error)/)
     assert.ok(reasons.length === 5 && reasons.every(reason => !reason.includes('\n')), reasons.join('\n'))
     assert.deepEqual(readdirSync(join(dir.path, 'nothing')), [])
   })

@@ -1,0 +1,292 @@
+/*
+ * Reads, writes and syncs of files through io_uring(7), for Node. `io-ring.ts` loads it, and decides what is asked and what follows from an answer.
+ *
+ *   open(slots, memory, onEnd): ring      `onEnd(slot, result)` for each request: a count, or an errno below 0
+ *   keep(ring, file, byte)                locks that byte for as long as a request may be under way, also behind the end of this process
+ *   push(ring, slot, kind, flags, file, chunks, position)
+ *   submit(ring): number                  of what was pushed, how many the kernel took; the rest is forgotten. An errno below 0 for none
+ *   isCached(file, position, length)      whether all of that is in the page cache; false where the kernel does not tell
+ *   close(ring)                           when no request is under way
+ *
+ * A slot has one request at a time, and its caller keeps the chunks alive until that has ended. `memory` is registered with the kernel where that
+ * allows it: a write out of it then saves looking up and pinning its pages.
+ */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/io_uring.h>
+#include <node_api.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+/* Of libuv, which Node exports and whose headers are not among those of Node-API. These are the same in all of libuv 1. */
+enum { UV_POLL = 8, UV_READABLE = 1 };
+size_t uv_handle_size(int type);
+int uv_poll_init(struct uv_loop_s *loop, void *poll, int fd);
+int uv_poll_start(void *poll, int events, void (*callback)(void *poll, int status, int events));
+void uv_handle_set_data(void *handle, void *data);
+void *uv_handle_get_data(const void *handle);
+void uv_ref(void *handle);
+void uv_unref(void *handle);
+void uv_close(void *handle, void (*callback)(void *handle));
+
+/* As in `io-ring.ts`. */
+enum { READ, WRITE, SYNC };
+enum { BY_WORKER = 1, LINKED = 2 };
+
+/* cachestat(2), of Linux 6.5: newer than the headers of many systems. */
+enum { CACHESTAT = 451 };
+
+typedef struct {
+  napi_env env;
+  napi_ref on_end;
+  napi_async_context context;
+  void *poll;
+  int fd, kept;
+  off_t kept_byte;
+  unsigned slots, pushed, under_way;
+  struct io_uring_params at;
+  char *queues, *memory;
+  size_t queues_bytes, memory_bytes;
+  struct io_uring_sqe *requests;
+  struct iovec **lists;
+} ring;
+
+#define FIELD(r, name) ((unsigned *)((r)->queues + (r)->at.name))
+
+static napi_value refuse(napi_env env, const char *what, int error) {
+  char text[160] = "";
+  strncat(text, what, 80);
+  if (error != 0) strncat(strcat(text, ": "), strerror(error), 70);
+  napi_throw_error(env, NULL, text);
+  return NULL;
+}
+
+static int lock_byte(int file, off_t byte, short type) {
+  struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = byte, .l_len = 1};
+  return fcntl(file, F_OFD_SETLK, &lock);
+}
+
+static void shut(ring *r) {
+  if (r->poll != NULL) uv_close(r->poll, free);
+  /* The kernel takes some tens of milliseconds to take a ring apart. */
+  if (r->kept >= 0 && r->under_way == 0) lock_byte(r->kept, r->kept_byte, F_UNLCK);
+  if (r->queues != MAP_FAILED) munmap(r->queues, r->queues_bytes);
+  if (r->requests != MAP_FAILED) munmap(r->requests, r->at.sq_entries * sizeof *r->requests);
+  if (r->fd >= 0) close(r->fd);
+  r->poll = NULL;
+  r->queues = MAP_FAILED;
+  r->requests = MAP_FAILED;
+  r->fd = r->kept = -1;
+}
+
+/* Of a ring that was closed. One that is open stays until its process ends: `onEnd` has it. */
+static void forget(napi_env env, void *data, void *hint) {
+  (void)env, (void)hint;
+  ring *r = data;
+  if (r->fd >= 0) return;
+  for (unsigned slot = 0; r->lists != NULL && slot < r->slots; slot++) free(r->lists[slot]);
+  free(r->lists);
+  free(r);
+}
+
+/* No more than were under way at its beginning: who reads out of the cache, again and again, must leave others their turn. */
+static void reap(void *poll, int status, int events) {
+  (void)status, (void)events;
+  ring *r = uv_handle_get_data(poll);
+  napi_env env = r->env;
+  napi_handle_scope scope;
+  napi_value on_end, args[2], thrown;
+  napi_open_handle_scope(env, &scope);
+  napi_get_reference_value(env, r->on_end, &on_end);
+  unsigned head = *FIELD(r, cq_off.head), tail = __atomic_load_n(FIELD(r, cq_off.tail), __ATOMIC_ACQUIRE);
+  while (head != tail && r->fd >= 0) {
+    struct io_uring_cqe end = ((struct io_uring_cqe *)FIELD(r, cq_off.cqes))[head & (r->at.cq_entries - 1)];
+    __atomic_store_n(FIELD(r, cq_off.head), ++head, __ATOMIC_RELEASE);
+    if (--r->under_way == 0) uv_unref(poll);
+    napi_create_uint32(env, (uint32_t)end.user_data, &args[0]);
+    napi_create_int32(env, end.res, &args[1]);
+    if (napi_make_callback(env, r->context, on_end, on_end, 2, args, NULL) == napi_pending_exception &&
+        napi_get_and_clear_last_exception(env, &thrown) == napi_ok)
+      napi_fatal_exception(env, thrown);
+  }
+  napi_close_handle_scope(env, scope);
+}
+
+/* What failed, with errno; NULL where nothing did. */
+static const char *set_up(ring *r) {
+  r->fd = (int)syscall(SYS_io_uring_setup, r->slots, &r->at);
+  if (r->fd < 0) return "io_uring_setup";
+  /* From then on its workers are threads of the process, and end with it. */
+  if ((r->at.features & IORING_FEAT_NATIVE_WORKERS) == 0) return errno = 0, "it takes Linux 5.12";
+  size_t asked = r->at.sq_off.array + r->at.sq_entries * sizeof(unsigned);
+  size_t ended = r->at.cq_off.cqes + r->at.cq_entries * sizeof(struct io_uring_cqe);
+  r->queues_bytes = asked > ended ? asked : ended;
+  int access = PROT_READ | PROT_WRITE, how = MAP_SHARED | MAP_POPULATE;
+  r->queues = mmap(NULL, r->queues_bytes, access, how, r->fd, IORING_OFF_SQ_RING);
+  r->requests = mmap(NULL, r->at.sq_entries * sizeof *r->requests, access, how, r->fd, IORING_OFF_SQES);
+  if (r->queues == MAP_FAILED || r->requests == MAP_FAILED) return "mmap";
+  for (unsigned i = 0; i < r->at.sq_entries; i++) FIELD(r, sq_off.array)[i] = i;
+  struct iovec memory = {r->memory, r->memory_bytes};
+  if (syscall(SYS_io_uring_register, r->fd, IORING_REGISTER_BUFFERS, &memory, 1) < 0) r->memory_bytes = 0;
+  struct uv_loop_s *loop;
+  void *poll = malloc(uv_handle_size(UV_POLL));
+  r->lists = calloc(r->slots, sizeof *r->lists);
+  napi_get_uv_event_loop(r->env, &loop);
+  int error = poll == NULL || r->lists == NULL ? ENOMEM : -uv_poll_init(loop, poll, r->fd);
+  if (error != 0) return free(poll), errno = error, "uv_poll_init";
+  r->poll = poll;
+  uv_handle_set_data(poll, r);
+  uv_poll_start(poll, UV_READABLE, reap);
+  uv_unref(poll);
+  return NULL;
+}
+
+static napi_value open_ring(napi_env env, napi_callback_info info) {
+  size_t count = 3;
+  napi_value args[3], result, name;
+  napi_get_cb_info(env, info, &count, args, NULL, NULL);
+  ring *r = malloc(sizeof *r);
+  if (r == NULL) return refuse(env, "open", ENOMEM);
+  *r = (ring){.env = env, .fd = -1, .kept = -1, .queues = MAP_FAILED, .requests = MAP_FAILED};
+  napi_create_external(env, r, forget, NULL, &result);
+  if (napi_get_value_uint32(env, args[0], &r->slots) != napi_ok ||
+      napi_get_buffer_info(env, args[1], (void **)&r->memory, &r->memory_bytes) != napi_ok)
+    return refuse(env, "open(slots, memory, onEnd)", 0);
+  const char *failed = set_up(r);
+  if (failed != NULL) {
+    int error = errno;
+    shut(r);
+    return refuse(env, failed, error);
+  }
+  napi_create_reference(env, args[2], 1, &r->on_end);
+  napi_create_string_utf8(env, "io_uring", NAPI_AUTO_LENGTH, &name);
+  napi_async_init(env, args[2], name, &r->context);
+  return result;
+}
+
+/* The first of `count` arguments; NULL, and thrown, unless that is an open ring. */
+static ring *ring_of(napi_env env, napi_callback_info info, size_t count, napi_value *args) {
+  ring *r = NULL;
+  napi_get_cb_info(env, info, &count, args, NULL, NULL);
+  if (napi_get_value_external(env, args[0], (void **)&r) == napi_ok && r->fd >= 0) return r;
+  refuse(env, "the ring is not open", 0);
+  return NULL;
+}
+
+/* -1 for what is no number. */
+static int64_t number_of(napi_env env, napi_value value) {
+  int64_t number = -1;
+  napi_get_value_int64(env, value, &number);
+  return number;
+}
+
+/* Such a lock belongs to the open file, and a ring lets go of its registered files only behind its last request. */
+static napi_value keep(napi_env env, napi_callback_info info) {
+  napi_value args[3];
+  ring *r = ring_of(env, info, 3, args);
+  if (r == NULL) return NULL;
+  int file = (int)number_of(env, args[1]);
+  r->kept_byte = number_of(env, args[2]);
+  if (lock_byte(file, r->kept_byte, F_WRLCK) < 0) return refuse(env, "no lock that outlasts the process", errno);
+  r->kept = file;
+  if (syscall(SYS_io_uring_register, r->fd, IORING_REGISTER_FILES, &file, 1) < 0)
+    return refuse(env, "io_uring_register", errno);
+  return NULL;
+}
+
+static bool point_at(napi_env env, ring *r, unsigned slot, bool is_read, napi_value chunks, struct io_uring_sqe *request) {
+  uint32_t count = 0;
+  napi_get_array_length(env, chunks, &count);
+  struct iovec one, *list = &one;
+  if (count == 0 || (count > 1 && (is_read || (list = realloc(r->lists[slot], count * sizeof *list)) == NULL))) return false;
+  if (count > 1) r->lists[slot] = list;
+  for (uint32_t i = 0; i < count; i++) {
+    napi_value chunk;
+    if (napi_get_element(env, chunks, i, &chunk) != napi_ok ||
+        napi_get_buffer_info(env, chunk, &list[i].iov_base, &list[i].iov_len) != napi_ok)
+      return false;
+  }
+  char *first = list[0].iov_base;
+  bool is_registered = first >= r->memory && first + list[0].iov_len <= r->memory + r->memory_bytes;
+  request->opcode = is_read ? IORING_OP_READ : count > 1 ? IORING_OP_WRITEV : is_registered ? IORING_OP_WRITE_FIXED : IORING_OP_WRITE;
+  request->addr = (uintptr_t)(count > 1 ? (char *)list : first);
+  /* A count has to fit the result; who wanted more asks again. */
+  request->len = count > 1 ? count : list[0].iov_len > 1u << 30 ? 1u << 30 : (unsigned)list[0].iov_len;
+  return true;
+}
+
+static napi_value push(napi_env env, napi_callback_info info) {
+  napi_value args[7];
+  ring *r = ring_of(env, info, 7, args);
+  if (r == NULL) return NULL;
+  int64_t slot = number_of(env, args[1]), kind = number_of(env, args[2]), flags = number_of(env, args[3]);
+  int64_t position = number_of(env, args[6]);
+  if (slot < 0 || slot >= r->slots || r->pushed + r->under_way >= r->slots || position < 0) return refuse(env, "push", EINVAL);
+  struct io_uring_sqe *request = &r->requests[(*FIELD(r, sq_off.tail) + r->pushed) & (r->at.sq_entries - 1)];
+  memset(request, 0, sizeof *request);
+  request->fd = (int)number_of(env, args[4]);
+  request->off = (uint64_t)position;
+  request->user_data = (uint64_t)slot;
+  request->flags = (flags & BY_WORKER ? IOSQE_ASYNC : 0) | (flags & LINKED ? IOSQE_IO_LINK : 0);
+  if (kind == SYNC) {
+    request->opcode = IORING_OP_FSYNC;
+    request->fsync_flags = IORING_FSYNC_DATASYNC;
+  } else if (!point_at(env, r, (unsigned)slot, kind == READ, args[5], request)) {
+    return refuse(env, "push", EINVAL);
+  }
+  r->pushed++;
+  return NULL;
+}
+
+static napi_value submit(napi_env env, napi_callback_info info) {
+  napi_value arg, result;
+  ring *r = ring_of(env, info, 1, &arg);
+  if (r == NULL) return NULL;
+  unsigned *tail = FIELD(r, sq_off.tail), before = *tail;
+  __atomic_store_n(tail, before + r->pushed, __ATOMIC_RELEASE);
+  int error = syscall(SYS_io_uring_enter, r->fd, r->pushed, 0, 0, NULL, 0) < 0 ? errno : 0;
+  /* The kernel looks at the queue within that call only. */
+  *tail = __atomic_load_n(FIELD(r, sq_off.head), __ATOMIC_ACQUIRE);
+  unsigned taken = *tail - before;
+  r->pushed = 0;
+  r->under_way += taken;
+  if (taken > 0) uv_ref(r->poll);
+  napi_create_int32(env, taken > 0 ? (int32_t)taken : -error, &result);
+  return result;
+}
+
+static napi_value is_cached(napi_env env, napi_callback_info info) {
+  size_t count = 3;
+  napi_value args[3], result;
+  napi_get_cb_info(env, info, &count, args, NULL, NULL);
+  uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE), found[5];
+  uint64_t range[2] = {(uint64_t)number_of(env, args[1]), (uint64_t)number_of(env, args[2])};
+  uint64_t pages = (range[0] + range[1] + page - 1) / page - range[0] / page;
+  napi_get_boolean(env, syscall(CACHESTAT, (int)number_of(env, args[0]), range, found, 0) == 0 && found[0] >= pages, &result);
+  return result;
+}
+
+static napi_value close_ring(napi_env env, napi_callback_info info) {
+  napi_value arg;
+  ring *r = ring_of(env, info, 1, &arg);
+  if (r == NULL) return NULL;
+  if (r->under_way > 0) return refuse(env, "close", EBUSY);
+  shut(r);
+  napi_delete_reference(env, r->on_end);
+  return NULL;
+}
+
+NAPI_MODULE_INIT() {
+  const napi_property_descriptor all[] = {
+      {.utf8name = "open", .method = open_ring},     {.utf8name = "keep", .method = keep},
+      {.utf8name = "push", .method = push},          {.utf8name = "submit", .method = submit},
+      {.utf8name = "isCached", .method = is_cached}, {.utf8name = "close", .method = close_ring},
+  };
+  napi_define_properties(env, exports, sizeof all / sizeof *all, all);
+  return exports;
+}

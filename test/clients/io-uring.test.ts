@@ -1,0 +1,127 @@
+/** io_uring in the real process: how it comes, and what happens on machines that have none to give. */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { buildBatch } from '../../src/wire/build-batch.ts'
+import { withoutRing } from '../support/both-ways.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
+import { withoutStrace } from '../support/strace.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
+import { findTool } from '../support/tools.ts'
+
+const isOn = /files are read and written through io_uring/
+const setTo = (value: string) => ({ set: { 'tidelog.io.uring': value } })
+const linesOf = (tidelog: Tidelog) => tidelog.stderr.split('\n').filter(line => line.includes('io_uring'))
+
+describe('io_uring', { skip: withoutRing }, () => {
+  it('comes by itself while records are written, and takes the journal’s commits from then on', async () => {
+    await keepsAll(setTo('auto'), async (tidelog, send) => {
+      let hasCome = false
+      const coming = tidelog.logs(isOn).finally(() => {
+        hasCome = true
+      })
+      while (!hasCome) await send(1)
+      await coming
+      const before = requestsOf(tidelog)
+      await send(20)
+      assert.ok(requestsOf(tidelog) >= before + 20)
+      assert.equal(linesOf(tidelog).length, 1)
+    })
+  })
+
+  it('is there before recovery where that is asked for', async () => {
+    await keepsAll(setTo('on'), async (tidelog, send) => {
+      await tidelog.logs(/through io_uring.*storage is open/s)
+      await send(3)
+    })
+  })
+
+  it('is left alone where it is off', async () => {
+    await keepsAll(setTo('off'), async (tidelog, send) => {
+      // That add-on comes behind this one.
+      await tidelog.logs(/checksums are computed/)
+      await send(20)
+      assert.deepEqual([linesOf(tidelog), requestsOf(tidelog)], [[], 0])
+    })
+  })
+
+  const refusals = {
+    'a kernel without it': ['io_uring_setup:error=ENOSYS', /io_uring_setup: Function not implemented/],
+    'a system that forbids it': ['io_uring_setup:error=EPERM', /io_uring_setup: Operation not permitted/],
+    'a filter that ends who registers anything': ['io_uring_register:signal=SIGSYS', /ended with SIGSYS/],
+    'a kernel that keeps no files for it': ['io_uring_register:error=EMFILE', /io_uring_register: Too many open/],
+  } as const
+  for (const [machine, [inject, why]] of Object.entries(refusals)) {
+    it(`${machine}: threads do the work, and one line says why`, { skip: withoutStrace }, async () => {
+      const trace = ['-e', 'trace=io_uring_setup,io_uring_register', '-e', `inject=${inject}`]
+      const under = ['strace', '-D', '-f', '-qq', '-o', '/dev/null', ...trace]
+      await keepsAll({ ...setTo('on'), under }, async (tidelog, send) => {
+        await send(30)
+        mustTell(tidelog, why)
+      })
+    })
+  }
+
+  it('no compiler: threads do the work, and one line says why', async () => {
+    await using dir = await tempDir()
+    symlinkSync(process.execPath, join(dir.path, 'node'))
+    symlinkSync(findTool('find') as string, join(dir.path, 'find'))
+    const env = { PATH: dir.path, XDG_CACHE_HOME: join(dir.path, 'cache'), CACHE_DIRECTORY: '' }
+    await keepsAll({ ...setTo('on'), env }, async (tidelog, send) => {
+      await send(3)
+      mustTell(tidelog, /there is no C compiler/)
+    })
+  })
+})
+
+function mustTell(tidelog: Tidelog, why: RegExp): void {
+  const [line, ...more] = tidelog.logged('warn')
+  assert.match(line ?? '', /files are read and written by threads, without io_uring/)
+  assert.match(line ?? '', why)
+  assert.deepEqual(more, [])
+}
+
+/** What `work` has sent is there after a kill, for a broker that has threads only. */
+async function keepsAll(
+  options: Omit<TidelogOptions, 'dataDir'>,
+  work: (tidelog: Tidelog, send: (count: number) => Promise<void>) => Promise<void>,
+): Promise<void> {
+  await using dir = await tempDir()
+  const sent: string[] = []
+  {
+    await using tidelog = await Tidelog.start({ dataDir: dir.path, ...options })
+    await using client = await KafkaClient.connect(tidelog.port)
+    await client.createTopic('tides')
+    await work(tidelog, async count => {
+      for (let i = 0; i < count; i++) {
+        const value = `value ${sent.length}`
+        const { error } = await client.produce('tides', 0, buildBatch([{ value, timestampMs: Date.now() }]))
+        assert.equal(error, 'NONE')
+        sent.push(value)
+      }
+    })
+  }
+  await using tidelog = await Tidelog.start({ dataDir: dir.path, ...setTo('off') })
+  await using client = await KafkaClient.connect(tidelog.port)
+  const records = (await client.readAll('tides', 0)).flatMap(batch => batch.records)
+  assert.deepEqual(
+    records.map(({ value }) => String(value)),
+    sent,
+  )
+}
+
+/** As the kernel counts them, of the ring with 64 slots; Node has a larger one of its own. */
+function requestsOf({ pid }: Tidelog): number {
+  for (const fd of readdirSync(`/proc/${pid}/fd`)) {
+    try {
+      if (!readlinkSync(`/proc/${pid}/fd/${fd}`).includes('io_uring')) continue
+      const facts = readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8')
+      if (/^SqMask:\s+0x3f$/m.test(facts)) return Number(/^SqHead:\s+(\d+)/m.exec(facts)?.[1])
+    } catch {
+      // Closed meanwhile.
+    }
+  }
+  return 0
+}

@@ -1,0 +1,75 @@
+/**
+ * A drive of its own for a test, with ext4, that can be made to fail every write: a loop device over a file, which the kernel cannot write once
+ * it is immutable. Unlike strace that reaches what goes through io_uring. Needs the right to mount.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { isRoot, skipWithout } from './tools.ts'
+
+export class FailingDrive implements Disposable {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'tidelog-drive-'))
+  readonly #image = join(this.#folder, 'image')
+  readonly path = join(this.#folder, 'mounted')
+
+  constructor() {
+    try {
+      mkdirSync(this.path)
+      run('mkfs.ext4', '-q', this.#image, '1G')
+      this.#mount()
+    } catch (error) {
+      this[Symbol.dispose]()
+      throw error
+    }
+  }
+
+  fail(): void {
+    run('chattr', '+i', this.#image)
+  }
+
+  /** As behind a power loss: what had not reached the drive is gone. */
+  replug(): void {
+    // A copy, as the kernel may be busy with the first for a moment behind a process that had a ring.
+    run('cp', '--sparse=always', this.#image, `${this.#image}.new`)
+    this.#unplug()
+    run('mv', `${this.#image}.new`, this.#image)
+    this.#mount()
+  }
+
+  [Symbol.dispose](): void {
+    this.#unplug()
+    rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  #mount(): void {
+    run('mount', '-o', 'loop', this.#image, this.path)
+  }
+
+  #unplug(): void {
+    spawnSync('umount', ['--lazy', this.path])
+    spawnSync('chattr', ['-i', this.#image])
+  }
+}
+
+function run(program: string, ...args: string[]): void {
+  execFileSync(program, args, { stdio: 'pipe' })
+}
+
+/** For `skip` of a test: why no such drive can be had here, or false. */
+export const withoutFailingDrive = reasonAgainst()
+
+function reasonAgainst(): string | false {
+  if (process.platform !== 'linux' || !isRoot) return 'needs the right to mount'
+  const missing = skipWithout('mkfs.ext4', 'chattr', 'mount')
+  if (missing !== false) return missing
+  try {
+    using drive = new FailingDrive()
+    drive.fail()
+    return spawnSync('dd', ['if=/dev/zero', `of=${drive.path}/probe`, 'count=1', 'conv=fsync']).status === 0
+      ? 'a loop device does not fail here'
+      : false
+  } catch {
+    return 'no loop device over an immutable file here'
+  }
+}
