@@ -8,7 +8,7 @@ const polynomial = 0x82f63b78
 const slices = 16
 const shortInputBytesMax = 300
 
-const tables = buildTables()
+const [t0, t1, t2, t3, t4, t5, t6, t7, t8, t9, t10, t11, t12, t13, t14, t15] = buildTables() as unknown as Tables
 let crc32cLong: Crc32c = nativeCrc32c() ?? crc32cShort
 
 export type Crc32c = (bytes: Uint8Array, previous: number) => number
@@ -52,6 +52,13 @@ export function crc32c(bytes: Uint8Array, previous = 0): number {
   return bytes.length <= shortInputBytesMax ? crc32cShort(bytes, previous) : crc32cLong(bytes, previous)
 }
 
+/** The same of `[from, to)` in them. To make a view of a header takes longer than to sum it. */
+export function crc32cOfStretch(bytes: Uint8Array, from: number, to: number, previous = 0): number {
+  const end = Math.min(to, bytes.length)
+  if (end - from <= shortInputBytesMax) return sumShort(bytes, from, end, previous)
+  return crc32cLong(from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end), previous)
+}
+
 /** The sum of one stretch and the `length` bytes behind it, out of the sums of both: for bytes that belong to several sums. */
 export function joinCrc32c(first: number, second: number, length: number): number {
   if (length !== shiftedBytes) {
@@ -88,10 +95,12 @@ function multiply(a: number, b: number): number {
 
 /** The portable routine; exported so that a test compares the two. */
 export function crc32cShort(bytes: Uint8Array, previous = 0): number {
-  const [t0, t1, t2, t3, t4, t5, t6, t7, t8, t9, t10, t11, t12, t13, t14, t15] = tables as unknown as Tables
+  return sumShort(bytes, 0, bytes.length, previous)
+}
+
+function sumShort(bytes: Uint8Array, from: number, end: number, previous: number): number {
   let crc = ~previous
-  let at = 0
-  const end = bytes.length
+  let at = from
   for (; end - at >= slices; at += slices) {
     const b = bytes as unknown as Indexed
     crc ^= b[at]! | (b[at + 1]! << 8) | (b[at + 2]! << 16) | (b[at + 3]! << 24)

@@ -4,7 +4,7 @@
  *
  * A rope is immutable as a list; the bytes under it may be stamped in place by the one owner of an append.
  */
-import { crc32c } from './crc32c.ts'
+import { crc32cOfStretch } from './crc32c.ts'
 import { invariant } from './invariant.ts'
 
 export interface Rope {
@@ -94,10 +94,7 @@ export function crc32cOfRope(rope: Rope, from: number, to: number, previous = 0)
   for (const chunk of rope.chunks) {
     const end = start + chunk.length
     if (start >= to) break
-    if (end > from) {
-      const whole = start >= from && end <= to
-      crc = crc32c(whole ? chunk : chunk.subarray(Math.max(from - start, 0), Math.min(to, end) - start), crc)
-    }
+    if (end > from) crc = crc32cOfStretch(chunk, Math.max(from - start, 0), to - start, crc)
     start = end
   }
   return crc

@@ -41,7 +41,7 @@ import { LookGate } from './look-gate.ts'
 import { knownAtStart, startsSlowly } from './metadata-at-start.ts'
 import { kafkaError } from './metadata-errors.ts'
 import { newLife, noteSegmentId } from './new-life.ts'
-import { copySettings, type OpenTopic, openTopic, withRollForStore } from './open-topic.ts'
+import { copySettings, type OpenTopic, openTopic, rememberSettings, withRollForStore } from './open-topic.ts'
 import { Partition } from './partition.ts'
 import { proposeAtLevel, raiseLevel } from './propose-at-level.ts'
 import { listOf, proposeConfigs } from './propose-configs.ts'
@@ -98,6 +98,7 @@ export class Engine implements Storage, AsyncDisposable {
   onRenamed: () => void = () => {}
   readonly #io: EngineIo
   readonly #settings: EngineSettings
+  readonly #topicSettings = rememberSettings(configs => this.#settings.topicSettings(configs))
   readonly #hooks: EngineHooks
   readonly #store: LogStore
   readonly #copies: StoredCopies
@@ -209,10 +210,10 @@ export class Engine implements Storage, AsyncDisposable {
     hooks: EngineHooks,
     cluster: ClusterPart,
   ): Promise<Engine> {
-    const { identity } = cluster
     let engine: Engine | null = null
     const kept = { ...io, disk: new KeepingDisk(io.disk) }
-    const ids = { clusterId: Buffer.from(identity.clusterId, 'hex'), diskId: Buffer.from(identity.diskId, 'hex') }
+    const { clusterId, diskId } = cluster.identity
+    const ids = { clusterId: Buffer.from(clusterId, 'hex'), diskId: Buffer.from(diskId, 'hex') }
     const store = await LogStore.open(kept, ids, settings.log, {
       report: event => {
         if (event.event === 'disk full') engine?.backups.lose('the disk is full')
@@ -280,7 +281,7 @@ export class Engine implements Storage, AsyncDisposable {
 
   async #start(cluster: ClusterPart): Promise<void> {
     const { network, nodeIds, rack } = cluster
-    const { segmentWriter } = this.#settings.topicSettings(new Map())
+    const { segmentWriter } = this.#topicSettings()
     const leadsBack = this.#settings.leadersGoBack ?? true
     const settings = { ...cluster.settings, controller: { ...cluster.settings.controller, segmentWriter, leadsBack } }
     const { clock, random, disk } = this.#io
@@ -443,7 +444,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   async deleteTopic(id: TopicId): Promise<KafkaErrorName> {
-    const outcome = await this.#propose({ do: 'deleteTopic', topicId: id })
+    const outcome = await this.node.propose({ do: 'deleteTopic', topicId: id })
     return outcome.ok ? 'NONE' : 'UNKNOWN_TOPIC_ID'
   }
 
@@ -466,7 +467,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   async allocateProducerIds(count = producerIdBlock): Promise<{ readonly first: number; readonly count: number }> {
-    const outcome = await this.#propose({ do: 'allocateProducerIds', nodeId: this.nodeId, count })
+    const outcome = await this.node.propose({ do: 'allocateProducerIds', nodeId: this.nodeId, count })
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
     return { first: outcome.value, count }
   }
@@ -589,7 +590,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   #settingsOf({ name, configs }: TopicRecord): TopicSettings {
-    const settings = this.#settings.topicSettings(configs)
+    const settings = this.#topicSettings(configs)
     return this.archive === null ? settings : withRollForStore(settings, name, this.archive.parts.settings)
   }
 
@@ -613,7 +614,7 @@ export class Engine implements Storage, AsyncDisposable {
   /** Of a topic that this node has not heard of yet: the defaults. */
   #copySettings(id: TopicId) {
     const record = this.#node?.metadata.topics.get(id)
-    const settings = this.#topics.get(id)?.settings ?? this.#settings.topicSettings(record?.configs ?? new Map())
+    const settings = this.#topics.get(id)?.settings ?? this.#topicSettings(record?.configs)
     return copySettings(settings, record)
   }
 
@@ -650,10 +651,6 @@ export class Engine implements Storage, AsyncDisposable {
       propose: command => this.#proposeAtLevel(command),
       onChange: listener => this.onChange(listener),
     }
-  }
-
-  #propose(command: Command): Promise<Outcome> {
-    return this.node.propose(command)
   }
 
   get #view(): PlacementView {

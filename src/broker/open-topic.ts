@@ -32,6 +32,19 @@ export function openTopic(
   }
 }
 
+const noConfigs: ReadonlyMap<string, string> = new Map()
+
+/** The same, asked once for each set of configs: a start asks for each of thousands of partitions before their topics are open. */
+export function rememberSettings(
+  settingsOf: (configs: ReadonlyMap<string, string>) => TopicSettings,
+): (configs?: ReadonlyMap<string, string>) => TopicSettings {
+  const known = new WeakMap<ReadonlyMap<string, string>, TopicSettings>()
+  return (configs = noConfigs) => {
+    if (!known.has(configs)) known.set(configs, settingsOf(configs))
+    return known.get(configs) as TopicSettings
+  }
+}
+
 /** What the logs of its partitions go by. Without a record: of a topic that this node has not heard of yet. */
 export function copySettings(settings: TopicSettings, record: TopicRecord | undefined): CopySettings {
   return {

@@ -11,7 +11,6 @@ import type { ProduceResult } from '../chain/events.ts'
 import { producerOf, producersOf } from '../chain/queries.ts'
 import {
   archivedEnd,
-  hasChecksum,
   type PartitionId,
   type Partition as PartitionRecord,
   type SealReason,
@@ -24,7 +23,6 @@ import type { Compute } from '../io/compute.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { newestBatch } from '../log/producers.ts'
 import type { SegmentRead } from '../log/read.ts'
-import { type RetainedSegment, type RetentionRules, retainedFrom } from '../log/retention.ts'
 import type { SegmentCopy } from '../log/segment-copy.ts'
 import type { SegmentTransactions } from '../log/transactions.ts'
 import type { Node } from '../node/node.ts'
@@ -40,10 +38,10 @@ import { canWait } from './faults.ts'
 import { endOfEpoch, epochOf } from './leader-epochs.ts'
 import type { LookGate } from './look-gate.ts'
 import { PartitionLookUps } from './partition-look-ups.ts'
+import { PartitionRetention } from './partition-retention.ts'
 import { markerBatch, PartitionTransactions } from './partition-transactions.ts'
-import { amountBetween, type Retained } from './retained.ts'
+import type { Retained } from './retained.ts'
 import { retentionRules } from './retention-rules.ts'
-import { roomOf } from './room.ts'
 import { placeOf } from './segment-place.ts'
 import { SegmentTimes } from './segment-times.ts'
 import type {
@@ -96,10 +94,10 @@ export class Partition implements PartitionStore {
   readonly #id: PartitionId
   readonly #parts: PartitionParts
   readonly #log: PartitionLog
-  readonly #times: SegmentTimes
-  readonly #lookUps: PartitionLookUps
-  readonly #transactions: PartitionTransactions
-  readonly #admission: Admission
+  /** Each is made when it is first needed: of ten thousand partitions most are asked nothing soon after a start. */
+  #madeTimes: SegmentTimes | null = null
+  #madeAdmission: Admission | null = null
+  #madeTransactions: PartitionTransactions | null = null
   readonly #archived: ArchivedReads | null
   readonly #listeners = new Set<() => void>()
   readonly #jitter: number
@@ -117,20 +115,8 @@ export class Partition implements PartitionStore {
     this.#id = id
     this.#parts = parts
     this.#log = parts.copies.logOf(id)
-    this.#times = new SegmentTimes(this.#log, parts.compute)
     this.#archived = parts.archive?.readsOf(id, parts.others) ?? null
-    const record = () => this.#record
-    const own = { id, log: this.#log, times: this.#times, archived: this.#archived, record }
-    this.#lookUps = new PartitionLookUps({ ...parts, ...own })
-    this.#transactions = new PartitionTransactions({ ...parts, ...own })
     this.#appendedAtMs = parts.clock.nowMs()
-    this.#admission = new Admission({
-      ...parts,
-      room: roomOf(this.#log),
-      ownEpoch: () => ([nobody, parts.node.peer.nodeId].includes(this.leader) ? this.leaderEpoch : null),
-      isOpenFor: batch => this.#isOpenFor(batch),
-      take: (batch, acks, resolve) => this.#take(batch, acks, resolve),
-    })
     // Spreads the rolls of partitions that were created together; fixed per partition, so that a restart changes nothing.
     this.#jitter = ((Number.parseInt(id.topicId.slice(-6), 16) + id.index * 7919) % 1000) / 1000
     this.#led = this.#leadership()
@@ -138,6 +124,62 @@ export class Partition implements PartitionStore {
 
   get log(): PartitionLog {
     return this.#log
+  }
+
+  get #times(): SegmentTimes {
+    this.#madeTimes ??= new SegmentTimes(this.#log, this.#parts.compute)
+    if (this.#closed) this.#madeTimes.close()
+    return this.#madeTimes
+  }
+
+  get #transactions(): PartitionTransactions {
+    this.#madeTransactions ??= new PartitionTransactions(this.#ownParts())
+    return this.#madeTransactions
+  }
+
+  get #lookUps(): PartitionLookUps {
+    return new PartitionLookUps({ ...this.#parts, ...this.#ownParts(), times: this.#times })
+  }
+
+  get #retention(): PartitionRetention {
+    const { clock, node } = this.#parts
+    return new PartitionRetention({
+      id: this.#id,
+      clock,
+      node,
+      log: this.#log,
+      times: this.#times,
+      record: () => this.#record,
+      logStartOffset: () => this.logStartOffset,
+      openBytes: () => this.#open?.bytes ?? 0,
+      isClosed: () => this.#closed,
+    })
+  }
+
+  #ownParts() {
+    const { node, others } = this.#parts
+    return { id: this.#id, node, others, log: this.#log, archived: this.#archived, record: () => this.#record }
+  }
+
+  /** Nothing is added to one that is made behind the close: `append` refuses first. */
+  get #admission(): Admission {
+    this.#madeAdmission ??= this.#newAdmission()
+    return this.#madeAdmission
+  }
+
+  #newAdmission(): Admission {
+    const { clock, compute, gate, settings, fail, node } = this.#parts
+    return new Admission({
+      clock,
+      compute,
+      gate,
+      settings,
+      fail,
+      room: this.#log,
+      ownEpoch: () => ([nobody, node.peer.nodeId].includes(this.leader) ? this.leaderEpoch : null),
+      isOpenFor: batch => this.#isOpenFor(batch),
+      take: (batch, acks, resolve) => this.#take(batch, acks, resolve),
+    })
   }
 
   // ── who has it
@@ -564,21 +606,21 @@ export class Partition implements PartitionStore {
     const now = this.#leadership()
     const isSame = now?.leader === this.#led?.leader && now?.epoch === this.#led?.epoch
     this.#led = now
-    if (!isSame) this.#admission.leaderChanged()
-    if (!isSame && !this.isReady) this.#admission.refuseAll(notLeader, false)
+    if (!isSame) this.#madeAdmission?.leaderChanged()
+    if (!isSame && !this.isReady) this.#madeAdmission?.refuseAll(notLeader, false)
     for (const listener of this.#listeners) listener()
   }
 
   /** The topic has other settings: what waits on the old ones looks again. */
   settingsChanged(): void {
-    this.#admission.drain()
+    this.#madeAdmission?.drain()
   }
 
   /** No request is served any more; those that wait are answered. Does not touch what is stored. */
   close(): void {
     this.#closed = true
-    this.#times.close()
-    this.#admission.refuseAll(gone, true)
+    this.#madeTimes?.close()
+    this.#madeAdmission?.refuseAll(gone, true)
     for (const listener of this.#listeners) listener()
   }
 
@@ -622,7 +664,7 @@ export class Partition implements PartitionStore {
       else if (this.#isAged(open)) this.#roll(open, 'age')
     }
     try {
-      return await this.#retain(rules, now)
+      return await this.#retention.retain(rules, now)
     } catch (error) {
       // Nobody decided it, or its records could not be asked: what is there stays until the next look.
       if (!canWait(error)) throw error
@@ -630,69 +672,11 @@ export class Partition implements PartitionStore {
     }
   }
 
-  async #retain(rules: RetentionRules, nowMs: number): Promise<Retained | null> {
-    const closed = this.#sealed()
-    let start = this.#retainedFrom(rules, nowMs)
-    while (start > this.logStartOffset && (await this.#askForTimes(start, rules, nowMs))) {
-      start = this.#retainedFrom(rules, nowMs)
-    }
-    const former = this.logStartOffset
-    if (start <= former) return null
-    const isTooLarge = this.#retainedFrom({ ...rules, retentionMs: -1 }, nowMs) >= start
-    await this.#advanceStart(start)
-    if (this.logStartOffset < start) return null
-    return { ...amountBetween(closed, former, start), rule: isTooLarge ? 'retention.bytes' : 'retention.ms' }
-  }
-
-  #sealed(): RetainedSegment[] {
-    const chain = this.#record?.chain ?? []
-    const here = new Set(this.#log.copies.map(({ id }) => id))
-    return chain.flatMap((segment, i) => {
-      const { id, base, end, bytes, state } = segment
-      if (end === null || state === 'deleting') return []
-      const sealedAtMs = chain[i + 1]?.createdAtMs ?? this.#parts.clock.nowMs()
-      // Release 0.1.0 may have stated less than its records have, and those are not at hand: they count as the youngest there can be.
-      const isCertain = hasChecksum(segment) || here.has(id)
-      const maxTimestamp = isCertain ? this.#times.maxTimestampOf(segment) : sealedAtMs
-      return [{ base, end, bytes, maxTimestamp, sealedAtMs }]
-    })
-  }
-
-  #retainedFrom(rules: RetentionRules, nowMs: number): Offset {
-    return retainedFrom(this.#sealed(), this.#open?.bytes ?? 0, this.logStartOffset, rules, nowMs)
-  }
-
-  /**
-   * Before segments below `start` go for their age: asks the records of the first whose records may be younger than it states.
-   * They are none where it was sealed too long ago. Returns whether one was asked.
-   */
-  async #askForTimes(start: Offset, { retentionMs, retentionBytes }: RetentionRules, nowMs: number): Promise<boolean> {
-    const tooLarge = this.#retainedFrom({ retentionMs: -1, retentionBytes }, nowMs)
-    for (const segment of this.#log.copies) {
-      if (this.#closed || segment.end === null || segment.end > start) return false
-      const isSealedLongAgo = nowMs - this.#times.sealedAtMs(segment) > retentionMs
-      if (segment.end <= tooLarge || isSealedLongAgo || segment.isDropped) continue
-      if (await this.#log.holding(segment, () => this.#times.settle(segment))) return true
-    }
-    return false
-  }
-
   async deleteRecords(before: Offset): ReturnType<PartitionStore['deleteRecords']> {
     const offset = before === -1 ? this.highWatermark : before
     if (offset > this.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: this.logStartOffset }
-    if (offset > this.logStartOffset) await this.#advanceStart(offset)
+    if (offset > this.logStartOffset) await this.#retention.advanceStart(offset)
     if (this.#closed) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', logStartOffset: -1 as Offset }
     return { error: 'NONE', logStartOffset: this.logStartOffset }
-  }
-
-  /** Segments wholly below it are deleted by the core, at every node that has them. */
-  async #advanceStart(offset: Offset): Promise<void> {
-    while (!this.#closed) {
-      const record = this.#record
-      if (record === null || record.logStartOffset >= offset) return
-      const at = { topicId: this.topicId, partition: this.index, version: record.version }
-      const outcome = await this.#parts.node.propose({ do: 'advanceStart', ...at, offset })
-      if (outcome.ok || outcome.error !== 'STALE') return
-    }
   }
 }

@@ -110,7 +110,21 @@ export interface PartitionId {
 
 /** A partition as the key of a map. */
 export type PartitionKey = `${string}-${number}`
-export const partitionKey = (id: PartitionId): PartitionKey => `${id.topicId}-${id.index}`
+
+/** To make and hash such a text takes longer than to look it up, and a dozen maps then have one between them. At the bound all are forgotten. */
+const madeKeys = new Map<TopicId, PartitionKey[]>()
+const madeKeysMax = 1 << 15
+let madeKeyCount = 0
+
+export function partitionKey({ topicId, index }: PartitionId): PartitionKey {
+  const known = madeKeys.get(topicId)?.[index]
+  if (known !== undefined) return known
+  if (++madeKeyCount % madeKeysMax === 0) madeKeys.clear()
+  const keys = madeKeys.get(topicId) ?? []
+  madeKeys.set(topicId, keys)
+  keys[index] = `${topicId}-${index}`
+  return keys[index]
+}
 
 const keptKeys = new WeakMap<PartitionId, PartitionKey>()
 

@@ -17,6 +17,8 @@ export interface FoundBatch {
   readonly length: number
   readonly file: JournalFile
   readonly position: number
+  /** Among the `ShortBatches`. */
+  readonly keptAt: number
 }
 
 /** What recovery found of this node's copy of one segment. */

@@ -6,7 +6,7 @@
  * (position), and its checksum starts from a salt drawn for that life. So bytes left from an earlier life of a recycled
  * file never look alive, and no message can carry bytes that pass for a group.
  */
-import { crc32c } from '../base/crc32c.ts'
+import { crc32c, crc32cOfStretch } from '../base/crc32c.ts'
 import { invariant } from '../base/invariant.ts'
 import { crc32cOfRope, type Rope } from '../base/rope.ts'
 import { batchUnsummedBytes, readInt64, writeInt64 } from '../wire/record-batch.ts'
@@ -120,13 +120,13 @@ export function encodeGroupHeader(target: Buffer, at: number, header: GroupHeade
   target.writeUInt32BE(header.position, at + 32)
   target.writeUInt32BE(header.bytes, at + 36)
   target.writeUInt32BE(header.entries, at + 40)
-  target.writeUInt32BE(crc32c(target.subarray(at + 8, at + groupHeaderBytes), salt), at + 4)
+  target.writeUInt32BE(crc32cOfStretch(target, at + 8, at + groupHeaderBytes, salt), at + 4)
 }
 
 /** A group header with a good checksum, or null. Whether it is the one expected here is the reader's question. */
 export function decodeGroupHeader(source: Buffer, at: number, salt: number): GroupHeader | null {
   if (at + groupHeaderBytes > source.length || source.readUInt32BE(at) !== groupMagic) return null
-  if (source.readUInt32BE(at + 4) !== crc32c(source.subarray(at + 8, at + groupHeaderBytes), salt)) return null
+  if (source.readUInt32BE(at + 4) !== crc32cOfStretch(source, at + 8, at + groupHeaderBytes, salt)) return null
   return {
     fileSeq: readInt64(source, at + 8),
     groupSeq: readInt64(source, at + 16),
@@ -183,11 +183,11 @@ export function entryCrcMatches(source: Buffer, at: number, header: EntryHeader,
 }
 
 function entryHeaderCrc(source: Buffer, at: number): number {
-  return crc32c(source.subarray(at + 8, at + 44), crc32c(source.subarray(at, at + 4)))
+  return crc32cOfStretch(source, at + 8, at + 44, crc32cOfStretch(source, at, at + 4))
 }
 
 function entryCrc(source: Buffer, at: number, header: EntryHeader, body: Rope): number {
-  const ofHeader = crc32c(source.subarray(at + 8, at + entryHeaderBytes), crc32c(source.subarray(at, at + 4)))
+  const ofHeader = crc32cOfStretch(source, at + 8, at + entryHeaderBytes, crc32cOfStretch(source, at, at + 4))
   const covered = header.kind === entryKinds.batch ? Math.min(batchUnsummedBytes, body.length) : body.length
   return crc32cOfRope(body, 0, covered, ofHeader)
 }

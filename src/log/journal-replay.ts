@@ -246,58 +246,33 @@ class Replay {
   /** False when the group was torn and the journal ends here. */
   async #group(index: number, reader: GroupReader, group: GroupHeader): Promise<boolean> {
     const bytes = await reader.load(group.position, group.bytes)
-    const outcome =
-      bytes === null ? { intact: false, lost: [], isComplete: false } : this.#entries(reader.file, group, bytes)
-    if (!outcome.intact) {
-      const laterGroup = await this.#laterGroup(index, reader, group)
+    const checked = bytes === null ? nothingSound : checkEntries(reader.file, group, bytes)
+    let laterGroup: number | null = null
+    if (!checked.intact) {
+      // Looking for later groups uses the memory for other bytes.
+      for (const entry of checked.sound) entry.body = Buffer.from(entry.body)
+      laterGroup = await this.#laterGroup(index, reader, group)
       if (laterGroup === null) {
         this.#torn = true
         this.#expected = group.groupSeq
         return false
       }
-      // Looking for later groups has used the memory for other bytes.
-      const again = await reader.load(group.position, group.bytes)
-      if (again !== null)
-        this.#deliver(reader.file, group, again, entry => isIntact(again, entry.at, entry.header, entry.body))
-      this.#visitor.damage({
-        file: reader.file.name,
-        fromGroup: group.groupSeq,
-        toGroup: laterGroup,
-        lost: outcome.lost,
-        isComplete: outcome.isComplete,
-      })
-    } else if (bytes !== null) this.#deliver(reader.file, group, bytes, () => true)
+    }
+    this.#deliver(reader.file, group, checked.sound)
+    if (laterGroup !== null) {
+      const { lost, isComplete } = checked
+      this.#visitor.damage({ file: reader.file.name, fromGroup: group.groupSeq, toGroup: laterGroup, lost, isComplete })
+    }
     this.#expected = group.groupSeq + 1
     this.#last = { file: reader.file, position: group.position, bytes: toSector(group.bytes) }
     return true
   }
 
-  /** Checks every entry of a group before any is delivered: a torn group counts for nothing. */
-  #entries(
-    file: JournalFile,
-    group: GroupHeader,
-    bytes: Buffer,
-  ): { intact: boolean; lost: LostBatch[]; isComplete: boolean } {
-    const lost: LostBatch[] = []
-    let damaged = 0
-    const walked = walkEntries(bytes, (header, at, body) => {
-      if (isIntact(bytes, at, header, body)) return
-      damaged++
-      if (header.kind === entryKinds.batch) {
-        lost.push({ segmentId: header.segmentId, base: header.base, end: header.end })
-      }
-    })
-    const isWalked = walked === group.entries && file.seq === group.fileSeq
-    return { intact: damaged === 0 && isWalked, lost, isComplete: isWalked && lost.length === damaged }
-  }
-
-  #deliver(file: JournalFile, group: GroupHeader, bytes: Buffer, isSound: (entry: WalkedEntry) => boolean): void {
-    walkEntries(bytes, (header, at, body) => {
-      if (!isSound({ header, at, body })) return
+  #deliver(file: JournalFile, { position, groupSeq }: GroupHeader, entries: readonly SoundEntry[]): void {
+    for (const { header, at, body } of entries) {
       this.#nextSequence = Math.max(this.#nextSequence, header.sequence + 1)
-      const position = group.position + at + entryHeaderBytes
-      this.#visitor.entry(header, body, { file, position, groupSeq: group.groupSeq })
-    })
+      this.#visitor.entry(header, body, { file, position: position + at + entryHeaderBytes, groupSeq })
+    }
   }
 
   /** Proof that this group was durable: a later group, a later file (made only after it), or what a table says. */
@@ -333,10 +308,31 @@ class Replay {
   }
 }
 
-interface WalkedEntry {
+interface SoundEntry {
   readonly header: EntryHeader
   readonly at: number
-  readonly body: Buffer
+  body: Buffer
+}
+
+interface CheckedGroup extends Pick<JournalDamage, 'lost' | 'isComplete'> {
+  readonly intact: boolean
+  readonly sound: readonly SoundEntry[]
+}
+
+const nothingSound: CheckedGroup = { intact: false, sound: [], lost: [], isComplete: false }
+
+/** Checks every entry of a group before any is delivered: a torn group counts for nothing. */
+function checkEntries(file: JournalFile, group: GroupHeader, bytes: Buffer): CheckedGroup {
+  const sound: SoundEntry[] = []
+  const lost: LostBatch[] = []
+  const walked = walkEntries(bytes, (header, at, body) => {
+    if (isIntact(bytes, at, header, body)) sound.push({ header, at, body })
+    else if (header.kind === entryKinds.batch)
+      lost.push({ segmentId: header.segmentId, base: header.base, end: header.end })
+  })
+  const damaged = walked - sound.length
+  const isWalked = walked === group.entries && file.seq === group.fileSeq
+  return { intact: damaged === 0 && isWalked, sound, lost, isComplete: isWalked && lost.length === damaged }
 }
 
 function isIntact(bytes: Buffer, at: number, header: EntryHeader, body: Buffer): boolean {

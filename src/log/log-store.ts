@@ -44,6 +44,7 @@ import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { toProducers } from './producer-table.ts'
 import { RoomWatch } from './room-watch.ts'
+import { ShortBatches } from './short-batches.ts'
 import { StraightRuns, type StraightSettings } from './straight-runs.ts'
 import { decodeSound, syncFolder } from './whole-file.ts'
 
@@ -115,6 +116,8 @@ const roomRetryMs = 250
 const trimFilesMin = 2
 /** Memory for reads that is kept for the next ones; of a small cache a share. */
 const idleReadBytesMax = 16 << 20
+/** The same for short batches that a start meets in the journal. */
+const shortBatchesBytesMax = 32 << 20
 
 export class LogStore {
   readonly io: LogIo
@@ -148,6 +151,7 @@ export class LogStore {
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #foundReads = new NearReads()
+  readonly #shortBatches: ShortBatches
   readonly #roomWaiters = new Set<() => void>()
   #journal: Journal | null = null
   #tableNumber = 0
@@ -162,6 +166,7 @@ export class LogStore {
     this.cache = new LogCache(settings.cacheBytes, settings.wipesMemory)
     this.descriptors = new Descriptors(io.disk, settings.openFilesMax)
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
+    this.#shortBatches = new ShortBatches(Math.min(shortBatchesBytesMax, settings.cacheBytes / 8))
     this.checked = new CheckedStretches(settings.lentBytesMin)
     this.files = new JournalFiles({
       ...io,
@@ -300,6 +305,12 @@ export class LogStore {
     return () => this.#roomWaiters.delete(waiter)
   }
 
+  /** A batch's bytes, where they are at hand. */
+  keptFound({ keptAt, length }: FoundBatch): Rope | null {
+    const bytes = this.#shortBatches.get(keptAt, length)
+    return bytes === null ? null : { chunks: [bytes], length }
+  }
+
   /** Reads a batch's bytes back from the journal. */
   async readFound(batch: FoundBatch): Promise<Rope> {
     const bytes = await this.#foundReads.read(batch.file.file, batch.position, batch.length)
@@ -312,6 +323,7 @@ export class LogStore {
   endRecovery(): void {
     for (const id of [...this.#found.keys()]) this.discardFound(id)
     this.#foundReads.forget()
+    this.#shortBatches.forget()
     this.#isRecovered = true
     this.flusher.kick()
     this.#watch.start()
@@ -432,7 +444,7 @@ export class LogStore {
         groups++
         if (header.kind === entryKinds.batch) {
           batches++
-          this.#foundBatch(header, place)
+          this.#foundBatch(header, body, place)
         } else if (header.kind === entryKinds.checkpoint)
           this.#foundCheckpoint(header, body, place.groupSeq > durableThrough)
         else if (header.kind === entryKinds.copy) this.#foundCopy(header, body)
@@ -462,7 +474,7 @@ export class LogStore {
     return end
   }
 
-  #foundBatch(header: EntryHeader, place: { file: JournalFile; position: number }): void {
+  #foundBatch(header: EntryHeader, body: Buffer, place: { file: JournalFile; position: number }): void {
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
       if (found.progress !== null && header.end <= found.progress.flushedEnd) return
@@ -473,6 +485,7 @@ export class LogStore {
         length: header.length,
         file: place.file,
         position: place.position,
+        keptAt: this.#shortBatches.keep(body),
       })
     })
   }

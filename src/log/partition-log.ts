@@ -86,7 +86,7 @@ export class PartitionLog implements BatchOwner {
   hasCommits = false
   /** How many notes of a segment's copies wait behind batches in the journal. */
   readonly notesBehindBatches = new Map<SegmentId, number>()
-  readonly #files: PartitionFiles
+  #madeFiles: PartitionFiles | null = null
   /** In order of their bases. Any may be open, and some of the partition's may be missing. */
   #copies: SegmentCopy[]
   /** So many from the first on are complete; there may be more. */
@@ -105,7 +105,6 @@ export class PartitionLog implements BatchOwner {
     this.options = options
     this.folder = folderOfPartition(options.topicId, options.index)
     this.#copies = copies
-    this.#files = new PartitionFiles(this.store, this.folder, options.indexIntervalBytes)
     this.#logStartOffset = logStartOffset
     this.#highWatermark = logStartOffset
   }
@@ -132,6 +131,12 @@ export class PartitionLog implements BatchOwner {
     return log
   }
 
+  /** When they are first needed: thin runs stay in the journal for long. */
+  get #files(): PartitionFiles {
+    this.#madeFiles ??= new PartitionFiles(this.store, this.folder, this.options.indexIntervalBytes)
+    return this.#madeFiles
+  }
+
   get copies(): readonly SegmentCopy[] {
     return this.#copies
   }
@@ -148,9 +153,17 @@ export class PartitionLog implements BatchOwner {
     return this.options.isRelaxed()
   }
 
-  /** Whether a batch of `bytes` may come in now; `LogStore.onRoom` says when to ask again. */
+  /** Whether a batch of `bytes` may come in now; `onRoom` says when to ask again. */
   hasRoom(bytes: number): boolean {
     return this.store.hasRoom(bytes, this.hasCommits)
+  }
+
+  get isDiskFull(): boolean {
+    return this.store.isDiskFull
+  }
+
+  onRoom(waiter: () => void): () => void {
+    return this.store.onRoom(waiter)
   }
 
   batchWritten(batch: CachedBatch): void {

@@ -327,7 +327,10 @@ class Recovery {
       const lost = [...found.lost]
       for (const batch of found.batches) {
         while (lost[0] !== undefined && lost[0].base <= batch.base) this.#lack(copy, lost.shift()?.end)
-        await this.#loadBatch(log, copy, batch)
+        if (!this.#isNeeded(copy, batch)) continue
+        // Waits only where it must: there may be hundreds of thousands.
+        this.#loadBatch(log, copy, batch, this.#store.keptFound(batch) ?? (await this.#store.readFound(batch)))
+        if (this.#store.cache.pressure > loadPressureMax) await this.#makeRoom(log)
       }
       for (const { end } of lost) this.#lack(copy, end)
       this.#lack(copy, found.knownEnd)
@@ -379,15 +382,17 @@ class Recovery {
     }
   }
 
-  async #loadBatch(log: PartitionLog, copy: SegmentCopy, batch: FoundBatch): Promise<void> {
+  /** What is not is let go. */
+  #isNeeded(copy: SegmentCopy, batch: FoundBatch): boolean {
     // What was not committed when the segment was sealed went on into the next one.
     const isBehindEnd = copy.end !== null && batch.base >= copy.end
-    if (batch.end <= copy.nextOffset || isBehindEnd) {
-      batch.file.pins--
-      return
-    }
+    if (batch.end > copy.nextOffset && !isBehindEnd) return true
+    batch.file.pins--
+    return false
+  }
+
+  #loadBatch(log: PartitionLog, copy: SegmentCopy, batch: FoundBatch, bytes: Rope): void {
     if (batch.base > copy.nextOffset) this.#hole(copy, batch.base)
-    const bytes = await this.#store.readFound(batch)
     const header = readBatchHeaderOfRope(bytes)
     invariant(header !== null && header.baseOffset === batch.base, 'the journal was checked when it was read')
     // No checkpoint says which release gave it its place.
@@ -396,7 +401,6 @@ class Recovery {
     // Replay has pinned the file for it.
     cached.file = batch.file
     this.#take(copy, cached)
-    await this.#makeRoom(log)
   }
 
   #take(copy: SegmentCopy, batch: CachedBatch): void {
