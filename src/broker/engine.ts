@@ -271,7 +271,9 @@ export class Engine implements Storage, AsyncDisposable {
   async #whenServing(): Promise<void> {
     await this.#disk?.settled()
     const partitions = [...this.#topics.values()].flatMap(topic => topic.partitions)
-    for (const one of partitions) if (this.node.isAlone || one.leader === this.nodeId) await one.whenReady()
+    for (const one of partitions) {
+      if (!one.isReady && (this.node.isAlone || one.leader === this.nodeId)) await one.whenReady()
+    }
   }
 
   /** Rejects where the cluster refuses this boot for good. */

@@ -12,15 +12,18 @@ import type { Outcome } from './outcome.ts'
 
 export class StateChecksum {
   #sum = 0
+  /** Until then changes of topics and partitions are not noted: the first sum goes through all, and a node by itself takes none. */
+  #wasTaken = false
   /** What was changed since the sum was taken, as it was then. */
   readonly #topics = new Map<TopicId, Topic | null>()
   readonly #partitions = new Map<PartitionKey, { id: PartitionId; before: Partition | null; after: Partition | null }>()
 
   topicChanged(id: TopicId, before: Topic | null): void {
-    if (!this.#topics.has(id)) this.#topics.set(id, before)
+    if (this.#wasTaken && !this.#topics.has(id)) this.#topics.set(id, before)
   }
 
   partitionChanged(id: PartitionId, before: Partition | null, after: Partition | null): void {
+    if (!this.#wasTaken) return
     const key = partitionKey(id)
     const changed = this.#partitions.get(key)
     if (changed === undefined) this.#partitions.set(key, { id, before, after })
@@ -46,6 +49,12 @@ export class StateChecksum {
   }
 
   of(metadata: Metadata): number {
+    for (const topic of this.#wasTaken ? [] : metadata.topics.values()) {
+      this.#add(digestOfTopic(topic))
+      for (const [index, partition] of topic.partitions.entries())
+        this.#add(digestOfPartition({ topicId: topic.id, index }, partition))
+    }
+    this.#wasTaken = true
     for (const [id, before] of this.#topics) {
       const after = metadata.topics.get(id)
       this.#add((after === undefined ? 0 : digestOfTopic(after)) - (before === null ? 0 : digestOfTopic(before)))

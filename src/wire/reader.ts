@@ -236,8 +236,9 @@ export class WireReader {
 
   #int64(): number {
     const high = this.int32()
-    const low = this.int32() >>> 0
-    return high * 0x1_0000_0000 + low
+    const low = this.int32()
+    // What is computed V8 keeps as a double, in an object of its own, and with it every field that it is put in.
+    return high === low >> 31 ? low : high * 0x1_0000_0000 + (low >>> 0)
   }
 
   #checkedLength(length: number): number {

@@ -129,7 +129,11 @@ export function batchCrcMatches(batch: Rope, header: BatchHeader): boolean {
 
 /** An int64 as a number; NaN outside the safe range, which no comparison accepts. */
 export function readInt64(buffer: Buffer, at: number): number {
-  const value = buffer.readInt32BE(at) * 0x1_0000_0000 + buffer.readUInt32BE(at + 4)
+  const high = buffer.readInt32BE(at)
+  const low = buffer.readInt32BE(at + 4)
+  // Not computed where it need not be, as in `reader.ts`.
+  if (high === low >> 31) return low
+  const value = high * 0x1_0000_0000 + (low >>> 0)
   return Number.isSafeInteger(value) ? value : Number.NaN
 }
 
