@@ -53,12 +53,13 @@ if (paced !== null && client !== null && keepsNothing !== null) {
   ]
   const brokers = {
     io_uring: { set: { 'tidelog.io.uring': 'on' } },
+    'io_uring, ordinary time slices': { set: { 'tidelog.io.uring': 'on', 'tidelog.time.slices': 'false' } },
     threads: { set: { 'tidelog.io.uring': 'off' } },
     ...(values.against === undefined ? {} : { [values.against]: { program: values.against } }),
   }
   for (const [i, [name, options]] of Object.entries(brokers).entries()) {
     const tidelog = stack.use(await Tidelog.start({ dataDir: join(dir.path, String(i)), ...options }))
-    if (name === 'io_uring' && !tidelog.stderr.includes('through io_uring')) {
+    if (name.startsWith('io_uring') && !tidelog.stderr.includes('through io_uring')) {
       console.log(`no io_uring: ${tidelog.logged('warn')}`)
       continue
     }

@@ -5,6 +5,7 @@ import { type Pace, paceLibrdkafka, type Sample } from '../pace.ts'
 import { type Brokers, createTopic, deleteTopic } from './brokers.ts'
 import { type Column, columns, type Figures } from './figures.ts'
 import type { Tools } from './throughput.ts'
+import { startThrowaway, throwawayTopic } from './throwaway.ts'
 
 export const commits = {
   p50: 'a record at 2,000/s, median, ms',
@@ -33,6 +34,10 @@ export async function measureSmallCommits(
     for (const name of ['p50', 'p99', 'max'] as const) figures.note(commits[name], column, found[name])
   }
   note(columns.disk, await paced.disk(pace, file, commitBytes))
+  {
+    using nothing = await startThrowaway(tools.throwaway, 1)
+    note(columns.client, await paceLibrdkafka(tools.pacedLibrdkafka, pace, nothing.port, throwawayTopic))
+  }
   for (const broker of brokers.all.filter(({ column }) => column !== columns.release)) {
     await createTopic(broker, topic, 1)
     if (broker.column === columns.tidelog) {

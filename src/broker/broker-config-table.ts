@@ -397,6 +397,12 @@ const otherConfigs = [
     doc: 'Whether files are read and written through io_uring, by an add-on in C: `auto` from shortly after the start, `on` from before recovery, for which the start waits. Where it cannot be had, and with `off`, threads do that. Linux 5.12, and a C compiler.',
   },
   {
+    name: 'tidelog.time.slices',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether the threads that records go through ask Linux for short time slices, and those of V8 for long ones, by an add-on in C: single records then wait less for a processor. Linux 6.12, and a C compiler.',
+  },
+  {
     name: 'tidelog.checksums.add.on',
     type: 'boolean',
     default: 'true',

@@ -46,6 +46,7 @@ export interface BrokerSettings {
   readonly fetchWaitMsMax: number
   readonly fetchSendsFiles: boolean
   readonly sumsByAddOn: boolean
+  readonly asksForSlices: boolean
   readonly ioRing: 'auto' | 'on' | 'off'
   readonly fetchSessionsMax: number
   readonly retentionCheckIntervalMs: number
@@ -313,6 +314,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       fetchWaitMsMax: number('tidelog.fetch.wait.max.ms'),
       fetchSendsFiles: flag('tidelog.fetch.sendfile'),
       sumsByAddOn: flag('tidelog.checksums.add.on'),
+      asksForSlices: flag('tidelog.time.slices'),
       ioRing: text('tidelog.io.uring') as BrokerSettings['ioRing'],
       fetchSessionsMax: number('max.incremental.fetch.session.cache.slots'),
       retentionCheckIntervalMs: number('log.retention.check.interval.ms'),

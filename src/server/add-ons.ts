@@ -1,6 +1,7 @@
 /**
  * What a broker in a process of its own does by add-ons in C (`machine/add-on.ts`), as soon as this machine is found able to; until then, and else, it does
- * the same without them: io_uring for files (`tidelog.io.uring`), checksums (`tidelog.checksums.add.on`), and records that go to consumers out of their files (`tidelog.fetch.sendfile`).
+ * the same without them: io_uring for files (`tidelog.io.uring`), time slices (`tidelog.time.slices`), checksums (`tidelog.checksums.add.on`), and
+ * records that go to consumers out of their files (`tidelog.fetch.sendfile`).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
@@ -14,7 +15,7 @@ import { LentFiles } from './machine/lent-files.ts'
 /** A broker that lives no longer, as in a test, starts no compiler; and those who come first after a start have the processors. */
 const unaskedAfterMs = 1_000
 
-type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing'>
+type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing' | 'asksForSlices'>
 
 export class AddOns {
   /** Null where nobody wants that. */
@@ -58,6 +59,7 @@ export class AddOns {
     const { signal } = this.#stopping
     if (!(await sleep(unaskedAfterMs, true, { signal }).catch(() => false))) return
     if (this.#settings.ioRing === 'auto') await this.#openRing(signal)
+    if (this.#settings.asksForSlices && !signal.aborted) await this.#slice()
     if (this.#settings.sumsByAddOn && !signal.aborted) await this.#sum()
   }
 
@@ -87,6 +89,18 @@ export class AddOns {
     } catch (error) {
       // An update may have taken the program's files away under it.
       this.#noSendFile((error as Error).message)
+    }
+  }
+
+  async #slice(): Promise<void> {
+    const { signal } = this.#stopping
+    const tell = (why: string) => this.#log.info(`time slices stay as they are: ${why}`)
+    try {
+      const { askForSlices } = await import('./machine/time-slices.ts')
+      if (await askForSlices({ tell, signal }))
+        this.#log.info('the threads that records go through have short time slices')
+    } catch (error) {
+      tell((error as Error).message)
     }
   }
 

@@ -13,8 +13,8 @@ import { tempDir } from '../support/temp-dir.ts'
 import { runTidelog, Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
 
-/** SCHED_OTHER, by sched(7). */
-const ordinaryPolicy = 0
+/** SCHED_IDLE, by sched(7). */
+const idlePolicy = 5
 
 const batchOf = (...values: string[]) => buildBatch(values.map(value => ({ value, timestampMs: Date.now() })))
 
@@ -43,7 +43,7 @@ describe('a start', () => {
     }
     const threads = await Promise.all((await readdir(tasks)).map(waysOf))
     assert.ok(threads.length > 1)
-    const starving = threads.filter(({ nice, policy }) => nice > 10 || policy !== ordinaryPolicy)
+    const starving = threads.filter(({ nice, policy }) => nice > 10 || policy === idlePolicy)
     assert.deepEqual(starving, [])
   })
 
