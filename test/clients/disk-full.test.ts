@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
+import { ways } from '../support/both-ways.ts'
 import { Cli } from '../support/cli.ts'
 import { GroupMember } from '../support/group-member.ts'
 import { ask } from '../support/http.ts'
@@ -12,11 +13,11 @@ import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
 import { smallDisk, withoutSmallDisk } from '../support/small-disk.ts'
 import { quick, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { Tidelog } from '../support/tidelog.ts'
+import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
 import { eventually, soonMs } from '../support/waiting.ts'
 
 const mib = 1 << 20
-const set = { 'tidelog.journal.bytes': 16 * mib, 'tidelog.log.cache.bytes': 16 * mib }
+const sizes = { 'tidelog.journal.bytes': 16 * mib, 'tidelog.log.cache.bytes': 16 * mib }
 const topic = 'tides'
 const valueBytes = 100_000
 const timeoutMs = 1_000
@@ -65,7 +66,12 @@ class Sent {
   }
 }
 
-describe('a full disk', { skip: withoutSmallDisk }, () => {
+for (const { name, setting, skip } of ways) {
+  const set = { ...sizes, 'tidelog.io.uring': setting }
+  describe(`a full disk, written ${name}`, { skip: withoutSmallDisk || skip }, () => fullDiskTests(set))
+}
+
+function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
   it('refuses what does not fit, serves what is there, and goes on by itself, again and again', async () => {
     await using disk = await smallDisk(96 * mib)
     await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set })
@@ -116,7 +122,8 @@ describe('a full disk', { skip: withoutSmallDisk }, () => {
     await using tidelog = Tidelog.spawn({ dataDir: `${disk.path}/data`, set })
     assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
     assert.match(tidelog.stderr, /data: the disk is full; make room, then start again \(ENOSPC/)
-    assert.equal(tidelog.stderr.trim().split('\n').length, 1, tidelog.stderr)
+    const lines = tidelog.stderr.trim().split('\n')
+    assert.equal(lines.filter(line => !line.includes('through io_uring')).length, 1, tidelog.stderr)
   })
 
   it('lets groups join and commit, and is named by health and metrics all the time', async () => {
@@ -202,4 +209,4 @@ describe('a full disk', { skip: withoutSmallDisk }, () => {
       lines.map(line => line.slice(0, 8)),
     )
   })
-})
+}

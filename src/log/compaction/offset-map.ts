@@ -150,7 +150,7 @@ export class OffsetMap {
     const whole = to - (length & 3)
     let last = length << 24
     for (let at = whole; at < to; at++) last |= (bytes[at] as number) << ((at - whole) * 8)
-    // Two rounds for each word, the last of them what is left with the length; then twice two more.
+    // Two rounds for each word, the last of them what is left with the length; then twice two more. Both are written out, as a loop of two is slower.
     for (let at = from; at <= whole + 8; at += 4) {
       let word = 0
       if (at < whole) word = view.getInt32(at, true)

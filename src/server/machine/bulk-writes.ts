@@ -22,25 +22,6 @@ const blockBytes = 4096
 /** ext4 and XFS, by the numbers of statfs(2). Others may not show at once to readers of the cache what went past it. */
 const knownTypes: ReadonlySet<number> = new Set([0xef53, 0x58465342])
 
-/** Whether somebody reads files: a consumer that lags, or a copy to the object store. */
-export class FileReaders {
-  readonly #goneMs: number
-  #readAtMs = Number.NEGATIVE_INFINITY
-
-  /** After `goneMs` without a long read there is none. */
-  constructor(goneMs: number) {
-    this.#goneMs = goneMs
-  }
-
-  note(): void {
-    this.#readAtMs = performance.now()
-  }
-
-  get areAny(): boolean {
-    return performance.now() - this.#readAtMs < this.#goneMs
-  }
-}
-
 /** Whether the file lies where that can be done. */
 export function takesBulk(fd: number): Promise<boolean> {
   if (process.platform !== 'linux' || fs.constants.O_DIRECT === undefined) return Promise.resolve(false)

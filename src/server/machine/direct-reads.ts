@@ -11,7 +11,7 @@ export function readDirect(calls: FileCalls, fd: number, memory: Buffer, positio
     fs.open(`/proc/self/fd/${fd}`, fs.constants.O_RDONLY | fs.constants.O_DIRECT, (error, direct) => {
       if (error !== null) return resolve(null)
       const end = (count: number | null) => fs.close(direct, () => resolve(count))
-      calls.read(direct, memory, position, true).then(end, () => end(null))
+      calls.read(direct, memory, position).then(end, () => end(null))
     })
   })
 }

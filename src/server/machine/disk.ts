@@ -4,12 +4,13 @@ import { join, resolve as resolvePath } from 'node:path'
 import { invariant } from '../../base/invariant.ts'
 import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
 import { topicsFolder } from '../../log/paths.ts'
-import { bulkBytesMin, FileReaders, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
+import { bulkBytesMin, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
 import { ColdBlocks } from './cold-blocks.ts'
 import { readDirect } from './direct-reads.ts'
 import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
 import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file-calls.ts'
 import { syncFolder } from './folder-sync.ts'
+import { Lately, nextWriteMs } from './lately.ts'
 import { cutBytes, type LentFiles, type SendFile } from './lent-files.ts'
 import { OneATurn } from './one-a-turn.ts'
 import { noteSyncedWrite } from './single-records.ts'
@@ -31,9 +32,6 @@ const { O_RDONLY, O_RDWR, O_CREAT, O_DSYNC } = fs.constants
 const writesSynced = process.platform === 'linux' && O_DSYNC !== undefined
 const openFlags: Readonly<Record<OpenMode, number>> = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }
 
-/** For so long after a write with a sync, the next is thought to be near. */
-const waitedForMs = 100
-
 const alreadyGone: ReadonlySet<string | undefined> = new Set(['ENOENT'])
 const goneOrInUse: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTEMPTY', 'EEXIST'])
 
@@ -53,8 +51,8 @@ export interface NodeDiskOptions {
 /** The disk whose paths are relative to `root`, a folder that exists. */
 export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   const { readersGoneMs = 10_000, lent = null, calls = () => threadCalls } = options
-  const readers = new FileReaders(readersGoneMs)
-  const waiters = new Waiters()
+  const readers = new Lately(readersGoneMs)
+  const waiters = new Lately(nextWriteMs)
   let tellUnsynced = options.onUnsyncedFolders
   let tellCached = options.onCachedWrites
   const onCached = () => {
@@ -114,24 +112,13 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   }
 }
 
-/** Whether somebody waits for the disk now and then: the journal writes with a sync. */
-class Waiters {
-  #wroteAtMs = Number.NEGATIVE_INFINITY
-
-  note(): void {
-    this.#wroteAtMs = performance.now()
-  }
-
-  get areAny(): boolean {
-    return performance.now() - this.#wroteAtMs < waitedForMs
-  }
-}
-
 /** What the files of a disk have in common. */
 interface Shared {
   readonly calls: () => FileCalls
-  readonly readers: FileReaders
-  readonly waiters: Waiters
+  /** Of files: a consumer that lags, or a copy to the object store. */
+  readonly readers: Lately
+  /** For the disk: the journal writes with a sync. */
+  readonly waiters: Lately
   readonly lent: LentFiles | null
   readonly onCached: () => void
 }
@@ -144,8 +131,8 @@ class NodeFile implements DiskFile {
   #takesBulk: Promise<boolean> | null = null
   readonly #calls: () => FileCalls
   readonly #cold: ColdBlocks
-  readonly #readers: FileReaders
-  readonly #waiters: Waiters
+  readonly #readers: Lately
+  readonly #waiters: Lately
   readonly #lent: LentFiles | null
   readonly #onCached: () => void
   #inode: Promise<number> | null = null
@@ -336,7 +323,7 @@ async function readAll(
   fd: number,
   target: Buffer,
   position: number,
-  waiters: Waiters,
+  waiters: Lately,
 ): Promise<number> {
   let done = 0
   while (done < target.length) {

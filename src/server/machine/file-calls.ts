@@ -6,8 +6,7 @@ export const chunksPerWriteMax = 1024
 
 /** Each resolves to the count of its call, which may be short. What is handed in stays as it is until then. */
 export interface FileCalls {
-  /** `isDirect`: the descriptor goes past the page cache. */
-  read(fd: number, target: Buffer, position: number, isDirect?: boolean): Promise<number>
+  read(fd: number, target: Buffer, position: number): Promise<number>
   /** Of one chunk at least. */
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
   /** fdatasync writes the size, too, where it changed (fdatasync(2)); on macOS libuv asks for a full flush of the drive. */

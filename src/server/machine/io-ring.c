@@ -3,9 +3,8 @@
  *
  *   open(slots, memory, onEnd): ring      `onEnd(slot, result)` for each request: a count, or an errno below 0
  *   keep(ring, file, byte)                locks that byte for as long as a request may be under way, also behind the end of this process
- *   push(ring, slot, kind, flags, file, chunks, position)
+ *   push(ring, slot, kind, isLinked, file, chunks, position)     linked: the next begins behind it, and only when it was done whole
  *   submit(ring): number                  of what was pushed, how many the kernel took; the rest is forgotten. An errno below 0 for none
- *   isCached(file, position, length)      whether all of that is in the page cache; false where the kernel does not tell
  *   close(ring)                           when no request is under way
  *
  * A slot has one request at a time, and its caller keeps the chunks alive until that has ended. `memory` is registered with the kernel where that
@@ -36,10 +35,6 @@ void uv_close(void *handle, void (*callback)(void *handle));
 
 /* As in `io-ring.ts`. */
 enum { READ, WRITE, SYNC };
-enum { BY_WORKER = 1, LINKED = 2 };
-
-/* cachestat(2), of Linux 6.5: newer than the headers of many systems. */
-enum { CACHESTAT = 451 };
 
 typedef struct {
   napi_env env;
@@ -94,7 +89,7 @@ static void forget(napi_env env, void *data, void *hint) {
   free(r);
 }
 
-/* No more than were under way at its beginning: who reads out of the cache, again and again, must leave others their turn. */
+/* No more than had ended at its beginning: who asks again and again must leave sockets their turn. */
 static void reap(void *poll, int status, int events) {
   (void)status, (void)events;
   ring *r = uv_handle_get_data(poll);
@@ -224,15 +219,17 @@ static napi_value push(napi_env env, napi_callback_info info) {
   napi_value args[7];
   ring *r = ring_of(env, info, 7, args);
   if (r == NULL) return NULL;
-  int64_t slot = number_of(env, args[1]), kind = number_of(env, args[2]), flags = number_of(env, args[3]);
-  int64_t position = number_of(env, args[6]);
+  int64_t slot = number_of(env, args[1]), kind = number_of(env, args[2]), position = number_of(env, args[6]);
+  bool is_linked = false;
+  napi_get_value_bool(env, args[3], &is_linked);
   if (slot < 0 || slot >= r->slots || r->pushed + r->under_way >= r->slots || position < 0) return refuse(env, "push", EINVAL);
   struct io_uring_sqe *request = &r->requests[(*FIELD(r, sq_off.tail) + r->pushed) & (r->at.sq_entries - 1)];
   memset(request, 0, sizeof *request);
   request->fd = (int)number_of(env, args[4]);
   request->off = (uint64_t)position;
   request->user_data = (uint64_t)slot;
-  request->flags = (flags & BY_WORKER ? IOSQE_ASYNC : 0) | (flags & LINKED ? IOSQE_IO_LINK : 0);
+  /* Else the kernel begins it in this thread, which may then wait for the file system. */
+  request->flags = IOSQE_ASYNC | (is_linked ? IOSQE_IO_LINK : 0);
   if (kind == SYNC) {
     request->opcode = IORING_OP_FSYNC;
     request->fsync_flags = IORING_FSYNC_DATASYNC;
@@ -260,17 +257,6 @@ static napi_value submit(napi_env env, napi_callback_info info) {
   return result;
 }
 
-static napi_value is_cached(napi_env env, napi_callback_info info) {
-  size_t count = 3;
-  napi_value args[3], result;
-  napi_get_cb_info(env, info, &count, args, NULL, NULL);
-  uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE), found[5];
-  uint64_t range[2] = {(uint64_t)number_of(env, args[1]), (uint64_t)number_of(env, args[2])};
-  uint64_t pages = (range[0] + range[1] + page - 1) / page - range[0] / page;
-  napi_get_boolean(env, syscall(CACHESTAT, (int)number_of(env, args[0]), range, found, 0) == 0 && found[0] >= pages, &result);
-  return result;
-}
-
 static napi_value close_ring(napi_env env, napi_callback_info info) {
   napi_value arg;
   ring *r = ring_of(env, info, 1, &arg);
@@ -283,9 +269,8 @@ static napi_value close_ring(napi_env env, napi_callback_info info) {
 
 NAPI_MODULE_INIT() {
   const napi_property_descriptor all[] = {
-      {.utf8name = "open", .method = open_ring},     {.utf8name = "keep", .method = keep},
-      {.utf8name = "push", .method = push},          {.utf8name = "submit", .method = submit},
-      {.utf8name = "isCached", .method = is_cached}, {.utf8name = "close", .method = close_ring},
+      {.utf8name = "open", .method = open_ring}, {.utf8name = "keep", .method = keep},        {.utf8name = "push", .method = push},
+      {.utf8name = "submit", .method = submit},  {.utf8name = "close", .method = close_ring},
   };
   napi_define_properties(env, exports, sizeof all / sizeof *all, all);
   return exports;

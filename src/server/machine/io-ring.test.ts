@@ -143,8 +143,8 @@ describe('a ring', { skip: withoutRing }, () => {
 })
 
 function members(addOn: RingAddOn): RingAddOn {
-  const { open, keep, push, submit, isCached, close } = addOn
-  return { open, keep, push, submit, isCached, close }
+  const { open, keep, push, submit, close } = addOn
+  return { open, keep, push, submit, close }
 }
 
 async function newFile() {

@@ -1,7 +1,7 @@
 /**
  * The calls for files through io_uring, by the add-on `io-ring.c`. All that are made in one go reach the kernel in one system call.
  *
- * The event loop never waits for the disk in them: the kernel's workers do, but for reads of what the page cache has, which are copied at once.
+ * The event loop never waits for the disk in them: the kernel's workers do.
  * A request of io_uring's outlives its process, so the ring itself keeps the data directory locked until the last has ended
  * (`docs/decisions/0034-files-go-through-io-uring.md`).
  *
@@ -21,7 +21,6 @@ const registeredBytes = 512 << 10
 
 /** As in `io-ring.c`. */
 const kinds = { read: 0, write: 1, fdatasync: 2 } as const
-const [byWorker, linked] = [1, 2]
 
 const { ECANCELED, EAGAIN, EINTR } = constants.errno
 /** The kernel has no worker for it, or what it was linked to has failed. */
@@ -33,18 +32,30 @@ type Handle = { readonly brand: 'ring' }
 export interface RingAddOn {
   open(slots: number, memory: Buffer, onEnd: (slot: number, result: number) => void): Handle
   keep(ring: Handle, fd: number, byte: number): void
-  push(ring: Handle, slot: number, kind: number, flags: number, fd: number, chunks: readonly Buffer[], at: number): void
+  push(
+    ring: Handle,
+    slot: number,
+    kind: number,
+    isLinked: boolean,
+    fd: number,
+    chunks: readonly Buffer[],
+    at: number,
+  ): void
   submit(ring: Handle): number
-  isCached(fd: number, position: number, length: number): boolean
   close(ring: Handle): void
 }
 
 interface Request {
   readonly call: keyof typeof kinds
-  readonly flags: number
+  /** The next one follows when this one was done whole. */
+  readonly isLinked?: boolean
   readonly fd: number
   readonly chunks: readonly Buffer[]
   readonly position: number
+}
+
+interface Asked {
+  readonly request: Request
   /** A count, or an errno below 0. */
   readonly end: (result: number) => void
 }
@@ -59,9 +70,9 @@ export class IoRing implements FileCalls {
   readonly #ring: Handle
   readonly #onRefused: (why: string) => void
   readonly #memory: Buffer
-  readonly #underWay: (Request | null)[] = Array.from({ length: slots }, () => null)
+  readonly #underWay: (Asked | null)[] = Array.from({ length: slots }, () => null)
   readonly #free = Array.from({ length: slots }, (_, slot) => slot)
-  readonly #waiting: Request[] = []
+  readonly #waiting: Asked[] = []
   #isLent = false
   #isDue = false
   /** False once it is being closed, or the kernel has refused it. */
@@ -82,28 +93,25 @@ export class IoRing implements FileCalls {
     }
   }
 
-  read(fd: number, target: Buffer, position: number, isDirect = false): Promise<number> {
-    const flags = !isDirect && this.#addOn.isCached(fd, position, target.length) ? 0 : byWorker
-    return this.#ask('read', flags, fd, [target], position, () => threadCalls.read(fd, target, position))
+  read(fd: number, target: Buffer, position: number): Promise<number> {
+    return this.#ask({ call: 'read', fd, chunks: [target], position }, () => threadCalls.read(fd, target, position))
   }
 
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number> {
-    return this.#ask('write', byWorker, fd, chunks, position, () => threadCalls.write(fd, chunks, position))
+    return this.#ask({ call: 'write', fd, chunks, position }, () => threadCalls.write(fd, chunks, position))
   }
 
   async sync(fd: number): Promise<void> {
-    await this.#ask('fdatasync', byWorker, fd, [], 0, () => threadCalls.sync(fd).then(() => 0))
+    await this.#ask(syncOf(fd), () => threadCalls.sync(fd).then(() => 0))
   }
 
   async writeAndSync(fd: number, chunks: readonly Buffer[], position: number): Promise<number> {
     let isByThread = false
-    const writing = this.#ask('write', byWorker | linked, fd, chunks, position, () => {
+    const writing = this.#ask({ call: 'write', isLinked: true, fd, chunks, position }, () => {
       isByThread = true
       return threadCalls.write(fd, chunks, position)
     })
-    const syncing = new Promise<number>(end => {
-      this.#queue({ call: 'fdatasync', flags: byWorker, fd, chunks: [], position: 0, end })
-    })
+    const syncing = new Promise<number>(end => this.#queue({ request: syncOf(fd), end }))
     // Whatever becomes of the write, the descriptor is in use until both have ended.
     const count = await writing.finally(() => syncing)
     const synced = await syncing
@@ -130,26 +138,19 @@ export class IoRing implements FileCalls {
     this.#addOn.close(this.#ring)
   }
 
-  #ask(
-    call: Request['call'],
-    flags: number,
-    fd: number,
-    chunks: readonly Buffer[],
-    position: number,
-    byThread: () => Promise<number>,
-  ): Promise<number> {
+  #ask(request: Request, byThread: () => Promise<number>): Promise<number> {
     return new Promise((resolve, reject) => {
       const end = (result: number) => {
         if (result >= 0) resolve(result)
         else if (isNotDone(result)) resolve(byThread())
-        else reject(systemError(call, result))
+        else reject(systemError(request.call, result))
       }
-      this.#queue({ call, flags, fd, chunks, position, end })
+      this.#queue({ request, end })
     })
   }
 
-  #queue(request: Request): void {
-    this.#waiting.push(request)
+  #queue(asked: Asked): void {
+    this.#waiting.push(asked)
     if (this.#isOn) this.#submitSoon()
     else this.#turnOff()
   }
@@ -163,13 +164,13 @@ export class IoRing implements FileCalls {
   readonly #submit = (): void => {
     this.#isDue = false
     const pushed: number[] = []
-    for (const request of this.#waiting) {
-      const { call, flags, fd, chunks, position } = request
+    for (const asked of this.#waiting) {
+      const { call, isLinked = false, fd, chunks, position } = asked.request
       // A link holds within one system call.
-      if (this.#free.length < (flags & linked ? 2 : 1)) break
+      if (this.#free.length < (isLinked ? 2 : 1)) break
       const slot = this.#free.pop() as number
-      this.#underWay[slot] = request
-      this.#addOn.push(this.#ring, slot, kinds[call], flags, fd, chunks, position)
+      this.#underWay[slot] = asked
+      this.#addOn.push(this.#ring, slot, kinds[call], isLinked, fd, chunks, position)
       pushed.push(slot)
     }
     if (pushed.length === 0) return
@@ -184,19 +185,21 @@ export class IoRing implements FileCalls {
   }
 
   #end(slot: number, result: number): void {
-    const request = this.#underWay[slot] as Request
+    const { end } = this.#underWay[slot] as Asked
     this.#underWay[slot] = null
     this.#free.push(slot)
-    request.end(result)
+    end(result)
     if (this.#waiting.length > 0) this.#submitSoon()
     if (this.#free.length === slots) this.#onIdle?.()
   }
 
   #turnOff(): void {
     this.#isOn = false
-    for (const request of this.#waiting.splice(0)) request.end(notBegun)
+    for (const { end } of this.#waiting.splice(0)) end(notBegun)
   }
 }
+
+const syncOf = (fd: number): Request => ({ call: 'fdatasync', fd, chunks: [], position: 0 })
 
 /** As Node makes them. */
 function systemError(syscall: string, errno: number): NodeJS.ErrnoException {
@@ -216,16 +219,14 @@ async function trial(_source: string, folder: string) {
     const fd = fs.openSync(path, 'wx+')
     fs.unlinkSync(path)
     const ring = addOn.open(4, memory, (slot, result) => {
-      if (results.push(result) < 4) return
-      addOn.isCached(fd, 0, 1)
-      process.stdout.write(results + ' ' + read)
+      if (results.push(result) === 4) process.stdout.write(results + ' ' + read)
     })
     addOn.keep(ring, fd, 0)
     const rest = [Buffer.from('hi'), Buffer.from('gh '), Buffer.from('ebb')]
-    addOn.push(ring, 0, ${kinds.write}, ${byWorker | linked}, fd, [memory], 0)
-    addOn.push(ring, 1, ${kinds.write}, ${byWorker | linked}, fd, rest, 4)
-    addOn.push(ring, 2, ${kinds.fdatasync}, ${byWorker | linked}, fd, [], 0)
-    addOn.push(ring, 3, ${kinds.read}, 0, fd, [read], 0)
+    addOn.push(ring, 0, ${kinds.write}, true, fd, [memory], 0)
+    addOn.push(ring, 1, ${kinds.write}, true, fd, rest, 4)
+    addOn.push(ring, 2, ${kinds.fdatasync}, true, fd, [], 0)
+    addOn.push(ring, 3, ${kinds.read}, false, fd, [read], 0)
     const taken = addOn.submit(ring)
     if (taken < 0) throw new Error('io_uring_enter: ' + require('node:util').getSystemErrorMessage(taken))`
   return { program, prints: Buffer.from('4,8,0,12 low high ebb') }
