@@ -49,7 +49,7 @@ function buildTables(): Uint32Array[] {
 
 /** The checksum of `bytes`, going on from `previous` (the checksum of what came before; 0 at the start). */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
-  return bytes.length <= shortInputBytesMax ? crc32cShort(bytes, previous) : crc32cLong(bytes, previous)
+  return crc32cOfStretch(bytes, 0, bytes.length, previous)
 }
 
 /** The same of `[from, to)` in them. To make a view of a header takes longer than to sum it. */

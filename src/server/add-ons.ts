@@ -8,6 +8,7 @@ import { getSystemErrorName } from 'node:util'
 import type { BrokerSettings } from '../broker/configs.ts'
 import type { DataDirLock } from './data-dir-lock.ts'
 import type { Logger } from './log.ts'
+import type { LoadOptions } from './machine/add-on.ts'
 import { type FileCalls, threadCalls } from './machine/file-calls.ts'
 import type { IoRing } from './machine/io-ring.ts'
 import { LentFiles } from './machine/lent-files.ts'
@@ -92,25 +93,30 @@ export class AddOns {
     }
   }
 
-  async #slice(): Promise<void> {
-    const { signal } = this.#stopping
-    const tell = (why: string) => this.#log.info(`time slices stay as they are: ${why}`)
-    try {
-      const { askForSlices } = await import('./machine/time-slices.ts')
-      if (await askForSlices({ tell, signal }))
-        this.#log.info('the threads that records go through have short time slices')
-    } catch (error) {
-      tell((error as Error).message)
-    }
+  #slice(): Promise<void> {
+    return this.#useUnasked(async () => (await import('./machine/time-slices.ts')).askForSlices, {
+      used: 'the threads that records go through have short time slices',
+      without: 'time slices stay as they are',
+    })
   }
 
-  async #sum(): Promise<void> {
+  #sum(): Promise<void> {
+    return this.#useUnasked(async () => (await import('./machine/fast-sums.ts')).useFastSums, {
+      used: 'checksums are computed by the add-on',
+      without: 'checksums are computed without the add-on, with more CPU',
+    })
+  }
+
+  /** Nobody has asked for it, so to do without is no warning. */
+  async #useUnasked(
+    load: () => Promise<(options: LoadOptions) => Promise<boolean>>,
+    lines: { readonly used: string; readonly without: string },
+  ): Promise<void> {
     const { signal } = this.#stopping
-    // Nobody has asked for it, so it is no warning.
-    const tell = (why: string) => this.#log.info(`checksums are computed without the add-on, with more CPU: ${why}`)
+    const tell = (why: string) => this.#log.info(`${lines.without}: ${why}`)
     try {
-      const { useFastSums } = await import('./machine/fast-sums.ts')
-      if (await useFastSums({ tell, signal })) this.#log.info('checksums are computed by the add-on')
+      const use = await load()
+      if (await use({ tell, signal })) this.#log.info(lines.used)
     } catch (error) {
       if (!signal.aborted) tell((error as Error).message)
     }

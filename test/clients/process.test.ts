@@ -13,8 +13,8 @@ import { tempDir } from '../support/temp-dir.ts'
 import { runTidelog, Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
 
-/** SCHED_IDLE, by sched(7). */
-const idlePolicy = 5
+/** SCHED_OTHER and SCHED_BATCH, by sched(7): both get their share. V8's threads have the second once time slices are asked for. */
+const fairPolicies = [0, 3]
 
 const batchOf = (...values: string[]) => buildBatch(values.map(value => ({ value, timestampMs: Date.now() })))
 
@@ -43,7 +43,7 @@ describe('a start', () => {
     }
     const threads = await Promise.all((await readdir(tasks)).map(waysOf))
     assert.ok(threads.length > 1)
-    const starving = threads.filter(({ nice, policy }) => nice > 10 || policy === idlePolicy)
+    const starving = threads.filter(({ nice, policy }) => nice > 10 || !fairPolicies.includes(policy))
     assert.deepEqual(starving, [])
   })
 
