@@ -12,10 +12,10 @@ import type { Partition, PartitionId, ReplicationConfig } from '../chain/segment
 import { MemoryStore } from '../chain/testing/memory-store.ts'
 import { decodeWhole } from '../log/whole-file.ts'
 import { type Command, fromChain, namedCopies, newestFeatureLevel } from './commands.ts'
-import { control, createController, defaultControllerSettings } from './controller.ts'
-import { createGrantor, defaultLivenessSettings, grantorStep } from './liveness.ts'
+import { control, createController, defaultControllerSettings } from './control/controller.ts'
+import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
+import { placeNext } from './control/placement.ts'
 import { oneNodeFile } from './one-node.test-kit.ts'
-import { placeNext } from './placement.ts'
 import { decodeMetadata, fromFile, metadataFile } from './snapshot.ts'
 
 const orders = '000000000000000000000000000000aa' as TopicId

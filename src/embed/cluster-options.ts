@@ -1,7 +1,7 @@
 /** The options of a cluster inside a program: checked, and as the settings of each of its brokers. */
 import type { NodeId } from '../base/ids.ts'
-import { defaultControllerSettings } from '../cluster/controller.ts'
-import { defaultLivenessSettings } from '../cluster/liveness.ts'
+import { defaultControllerSettings } from '../cluster/control/controller.ts'
+import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { nodeSettings } from '../node/settings.ts'
 import type { DoorPort, Settings } from '../server/settings/settings.ts'

@@ -1,6 +1,6 @@
 /**
  * What administrators say about replicas, as changes of the metadata and orders to whoever writes: where partitions are to lie, and
- * that the preferred replica leads. Copies follow by themselves (`cluster/controller.ts`).
+ * that the preferred replica leads. Copies follow by themselves (`cluster/control/controller.ts`).
  */
 
 import type { NodeId, TopicId } from '../base/ids.ts'

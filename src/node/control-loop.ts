@@ -1,10 +1,10 @@
 /**
- * What a node does while it leads Raft: looks at everything every so often and gives orders (`cluster/controller.ts`), and lets
+ * What a node does while it leads Raft: looks at everything every so often and gives orders (`cluster/control/controller.ts`), and lets
  * new nodes in among the members, a step at a time.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
-import { type ChainOrder, type Controller, control, createController } from '../cluster/controller.ts'
+import { type ChainOrder, type Controller, control, createController } from '../cluster/control/controller.ts'
 import { noDisk } from '../cluster/losses.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import type { Membership, MembershipChange } from '../raft/membership.ts'

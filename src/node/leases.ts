@@ -1,5 +1,5 @@
 /**
- * Both sides of the leases (`cluster/liveness.ts`): this node renews its own with the Raft leader, and grants them while it leads.
+ * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own with the Raft leader, and grants them while it leads.
  * What a grant says of the metadata's log is what leaders before this one may have acted on, too.
  *
  * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are.
@@ -15,8 +15,8 @@ import {
   type Holder,
   type HolderEvent,
   holderStep,
-} from '../cluster/liveness.ts'
-import type { Room } from '../cluster/room.ts'
+} from '../cluster/control/liveness.ts'
+import type { Room } from '../cluster/control/room.ts'
 import { LastingRoom } from './lasting-room.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { Proposals } from './proposals.ts'

@@ -1,9 +1,9 @@
 /** Where a writer places its next segment: on the nodes that it reaches, and with the next writer where writers rotate. */
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId, Placement, SealReason, Segment } from '../chain/segment.ts'
-import { type ChainOrder, segmentWriterConfig } from '../cluster/controller.ts'
-import { placeNext } from '../cluster/placement.ts'
-import type { Room } from '../cluster/room.ts'
+import { type ChainOrder, segmentWriterConfig } from '../cluster/control/controller.ts'
+import { placeNext } from '../cluster/control/placement.ts'
+import type { Room } from '../cluster/control/room.ts'
 import type { NodeView } from './view.ts'
 
 type PlacementOrder = Extract<ChainOrder, { readonly type: 'placement' }>

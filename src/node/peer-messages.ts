@@ -2,7 +2,7 @@
 import type { LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
-import type { ChainOrder } from '../cluster/controller.ts'
+import type { ChainOrder } from '../cluster/control/controller.ts'
 import type { Message as RaftMessage } from '../raft/messages.ts'
 
 export type PeerMessage =

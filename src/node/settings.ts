@@ -1,7 +1,7 @@
 /** The waits and bounds of a node in production. */
 import { chainSettings } from '../chain/settings.ts'
-import { defaultControllerSettings } from '../cluster/controller.ts'
-import { defaultLivenessSettings } from '../cluster/liveness.ts'
+import { defaultControllerSettings } from '../cluster/control/controller.ts'
+import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
 import type { NodeSettings } from './ports.ts'
 
 const mib = 1 << 20

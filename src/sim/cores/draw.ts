@@ -5,8 +5,8 @@
  */
 import type { Prng } from '../../base/prng.ts'
 import { type ChainSettings, chainSettings } from '../../chain/settings.ts'
-import { defaultControllerSettings } from '../../cluster/controller.ts'
-import { defaultLivenessSettings } from '../../cluster/liveness.ts'
+import { defaultControllerSettings } from '../../cluster/control/controller.ts'
+import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 import type { DiskSettings } from './disk.ts'
 import type { Trouble, Troubles } from './nemesis.ts'

@@ -1,8 +1,8 @@
 /** What a seed draws for a run of whole nodes: how many nodes there are, their sizes and their timeouts. */
 import type { NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
-import { defaultControllerSettings } from '../../cluster/controller.ts'
-import { defaultLivenessSettings } from '../../cluster/liveness.ts'
+import { defaultControllerSettings } from '../../cluster/control/controller.ts'
+import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import { type CompactionSettings, compactionSettings, type ScrubSettings } from '../../config/compaction-settings.ts'
 import { type ArchiveSettings, archiveSettings } from '../../config/tiering-settings.ts'
 import type { NodeSettings } from '../../node/ports.ts'

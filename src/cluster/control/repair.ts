@@ -4,7 +4,7 @@
  * is more than wanted is given up, never before enough others are complete; what is recorded of lost disks is taken out. Segments that
  * were released to the archive are left alone. It looks at some partitions in each round and comes round to all.
  */
-import type { NodeId, SegmentId } from '../base/ids.ts'
+import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
   isArchived,
@@ -13,13 +13,13 @@ import {
   type PartitionId,
   type Replica,
   type Segment,
-} from '../chain/segment.ts'
-import { replicaThrottle } from './broker-configs.ts'
-import { completeCopies } from './chain-changes.ts'
-import { type Command, namedCopies } from './commands.ts'
+} from '../../chain/segment.ts'
+import { replicaThrottle } from '../broker-configs.ts'
+import { completeCopies } from '../chain-changes.ts'
+import { type Command, namedCopies } from '../commands.ts'
+import { machineOf, type Node } from '../metadata.ts'
+import { addLoad, loadOf } from '../node-load.ts'
 import type { ControllerSettings, Round } from './controller.ts'
-import { machineOf, type Node } from './metadata.ts'
-import { addLoad, loadOf } from './node-load.ts'
 
 /** A large segment takes its time, more so when there are many: another node that begins anew would not be quicker. */
 const slowestBytesPerMs = 4096

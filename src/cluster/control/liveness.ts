@@ -15,7 +15,7 @@
  * A new leader first grants everybody a full session. One that stalled does not count the time in which it could not have
  * received a renewal.
  */
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId } from '../../base/ids.ts'
 
 export interface LivenessSettings {
   readonly renewMs: number

@@ -10,7 +10,7 @@
  * - The other copies go to as many racks as there are, and to as many machines, then to the nodes with the least to do; where all that is equal
  *   they stay where they are.
  */
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId } from '../../base/ids.ts'
 import {
   ackQuorumOf,
   type Partition,
@@ -21,9 +21,9 @@ import {
   type ReplicationConfig,
   type SealReason,
   type Segment,
-} from '../chain/segment.ts'
-import { type Metadata, machineOf } from './metadata.ts'
-import { addLoad, type LoadByNode, loadOf, type NodeLoad } from './node-load.ts'
+} from '../../chain/segment.ts'
+import { type Metadata, machineOf } from '../metadata.ts'
+import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
 import { type Room, roomiest } from './room.ts'
 
 /** A node that a copy could go to. */

@@ -15,8 +15,8 @@
  *     repair      (repair.ts) sealed segments: missing copies, surplus copies, deleted copies of lost disks
  *     follow-up   nodes up and down, first segments that had no nodes, deleted topics
  */
-import type { NodeId, SegmentId, TopicId } from '../base/ids.ts'
-import type { ChainEvent } from '../chain/events.ts'
+import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
+import type { ChainEvent } from '../../chain/events.ts'
 import {
   ackQuorumOf,
   fenceQuorumOf,
@@ -29,11 +29,11 @@ import {
   type Replica,
   type Segment,
   unsealed,
-} from '../chain/segment.ts'
-import type { Command } from './commands.ts'
+} from '../../chain/segment.ts'
+import type { Command } from '../commands.ts'
+import type { Metadata, Topic } from '../metadata.ts'
+import { type LoadByNode, loadOf } from '../node-load.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
-import type { Metadata, Topic } from './metadata.ts'
-import { type LoadByNode, loadOf } from './node-load.ts'
 import { addPlacement, type PlacementWish, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
 import type { Room } from './room.ts'

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
-import type { NodeId, SegmentId } from '../base/ids.ts'
-import type { PartitionId, Segment } from '../chain/segment.ts'
-import { id, node, TestCluster } from './cluster.test-kit.ts'
-import { dynamicConfigs, newestFeatureLevel } from './commands.ts'
+import type { NodeId, SegmentId } from '../../base/ids.ts'
+import type { PartitionId, Segment } from '../../chain/segment.ts'
+import { id, node, TestCluster } from '../cluster.test-kit.ts'
+import { dynamicConfigs, newestFeatureLevel } from '../commands.ts'
+import { lifeFrom } from '../lives.ts'
+import type { Topic } from '../metadata.ts'
+import { loadOf } from '../node-load.ts'
 import {
   type Controller,
   control,
@@ -13,9 +16,6 @@ import {
   segmentWriterConfig,
 } from './controller.ts'
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './liveness.ts'
-import { lifeFrom } from './lives.ts'
-import type { Topic } from './metadata.ts'
-import { loadOf } from './node-load.ts'
 
 let cluster: TestCluster
 let grantor: Grantor

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { NodeId } from '../base/ids.ts'
-import fc from '../base/testing/fast-check.ts'
+import type { NodeId } from '../../base/ids.ts'
+import fc from '../../base/testing/fast-check.ts'
 import {
   createGrantor,
   createHolder,
