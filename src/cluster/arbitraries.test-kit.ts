@@ -130,6 +130,10 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         ? { do: what, nodeId, incarnation }
         : { do: what, nodeId, incarnation, isUp: amount % 3 === 0 }
     }
+    case 'setNodeState': {
+      const state = ['active', 'draining', 'draining', 'lost', 'removed'][amount % 5] as string
+      return { do: what, nodeId: (1 + (pick % nodesMax)) as NodeId, state, acceptsDataLoss: off !== 0, nowMs: pick }
+    }
     case 'createTopic': {
       const newId = (0x1000 + pick).toString(16).padStart(32, '0') as TopicId
       const configs = [{ name: 'retention.ms', value: String(amount) }]

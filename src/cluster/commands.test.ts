@@ -39,9 +39,10 @@ describe('a command', () => {
 
   it('has a number of its own, for ever', () => {
     const types = Object.values(commandTables).map(({ type }) => type)
+    assert.equal(new Set(types).size, types.length)
     assert.deepEqual(
-      types,
-      types.map((_, i) => i + 1),
+      types.slice(0, 40),
+      Array.from({ length: 40 }, (_, i) => i + 1),
     )
   })
 

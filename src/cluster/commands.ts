@@ -74,6 +74,8 @@ export const untiering = 9
 export const repairs = 10
 /** Dynamic broker configs. They came in the same release as repairs. */
 export const dynamicConfigs = 10
+/** Nodes that join, drain and leave. It came in the same release as repairs. */
+export const elastic = 10
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */
@@ -348,6 +350,14 @@ export const commandTables = {
     { scope: int32, version: int64, configs: topicConfigs },
     0,
     dynamicConfigs,
+  ),
+  /** A step of a node's departure (`departures.ts`). `state` is `active`, `draining`, `lost` or `removed`. */
+  setNodeState: row(
+    47,
+    'SetNodeState',
+    { nodeId, state: string, acceptsDataLoss: withDefault(bool, false), nowMs: withDefault(int64, 0) },
+    0,
+    elastic,
   ),
 } as const
 

@@ -58,7 +58,7 @@ function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>)
       metadata.nodes.set(nodeId, { ...node, incarnation, featureLevel: Math.max(node.featureLevel, repairs) })
     } else if (node.diskId !== noDisk) {
       metadata.lostDisks.add(node.diskId)
-      metadata.nodes.set(nodeId, { ...node, diskId: noDisk, isUp: false })
+      metadata.nodes.set(nodeId, { ...node, state: 'lost', diskId: noDisk, isUp: false })
     }
   }
   metadata.featureLevel = Math.max(metadata.featureLevel, repairs)

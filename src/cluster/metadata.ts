@@ -32,6 +32,7 @@ import {
   resumeAfterRestart,
 } from './chain-changes.ts'
 import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
+import { setNodeState } from './departures.ts'
 import { beginLife, setStore } from './lives.ts'
 import { recoverCluster, recoverPartition, shortenReplica } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
@@ -71,7 +72,12 @@ export const machineOf = ({ addresses }: Pick<Node, 'addresses'>) => addresses[0
 /** `here`: how whoever asks has come to this machine. */
 export const hostSeen = ({ host }: NodeAddress, here: string) => (host === sameHost ? here : host)
 
+/** A draining node hands over its work and gets no new work. A lost node's disk is gone for good. */
+export type NodeState = 'active' | 'draining' | 'lost'
+
 export interface Node extends RegisteredNode {
+  /** Always `active` below feature level 10. */
+  readonly state: NodeState
   readonly diskId: DiskId
   readonly incarnation: number
   /** Its lease is not known to be over. */
@@ -277,6 +283,8 @@ export class Metadata {
         return setNodeUp(this, command)
       case 'removeNode':
         return removeNode(this, command)
+      case 'setNodeState':
+        return setNodeState(this, command)
       case 'createTopic':
         return createTopic(this, command)
       case 'createPartitions':

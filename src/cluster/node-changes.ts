@@ -28,6 +28,8 @@ export function registerNode(metadata: Metadata, command: CommandOf<'registerNod
   }
   metadata.removedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, {
+    // A drain outlives restarts. A new disk under the id of a lost node is its replacement.
+    state: known?.state === 'draining' ? 'draining' : 'active',
     diskId,
     incarnation,
     isUp: true,

@@ -28,6 +28,7 @@ import {
   since,
   string,
   struct,
+  type Type,
   tagged,
   uint32,
   until,
@@ -37,7 +38,7 @@ import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { wantedOf } from './assignment.ts'
 import { archives, newestFeatureLevel, security, tooNew } from './commands.ts'
-import { Metadata, type Topic } from './metadata.ts'
+import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { oneCopy } from './one-copy.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import {
@@ -96,6 +97,7 @@ const nodeTable = struct({
   wasClean: since(1, bool, false),
   featureLevel: since(1, int16, 1),
   registeredBy: since(1, uuid),
+  state: tagged(2, 1, string as unknown as Type<NodeState>, 'active'),
 })
 
 const topicTable = struct({

@@ -81,6 +81,7 @@ function digestOfCounters(metadata: Metadata): number {
   for (const [nodeId, node] of metadata.nodes) {
     digest = mixAll(digest, [nodeId, node.incarnation, +node.isUp, +node.wasClean, node.featureLevel])
     digest = mixText(mixText(mixText(digest, node.diskId), node.rack), node.registeredBy)
+    if (node.state !== 'active') digest = mixText(digest, node.state)
     for (const { name, host, port } of node.addresses) digest = mix(mixText(mixText(digest, name), host), port)
   }
   for (const [nodeId, incarnation] of metadata.removedNodes) digest = mix(mix(digest, nodeId), incarnation)

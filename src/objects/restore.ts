@@ -205,7 +205,14 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   return { metadata, incarnation, topics }
 }
 
-const unseen = { isUp: false, rack: '', addresses: [], wasClean: false, registeredBy: noTopicId }
+const unseen = {
+  state: 'active',
+  isUp: false,
+  rack: '',
+  addresses: [],
+  wasClean: false,
+  registeredBy: noTopicId,
+} as const
 
 /** Its next segment begins at the end, with a leader epoch that nobody has seen: the controller opens it. */
 function restoredPartition(
