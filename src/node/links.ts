@@ -53,7 +53,9 @@ export class Links {
   readonly carry: Carry
   /** Where frames lie on their way, as those of sockets do; null: each in memory of its own. */
   readonly memory: BufferPool | null
-  readonly #nodeIds: readonly NodeId[]
+  /** The nodes that the cluster begins with. */
+  readonly #founders: readonly NodeId[]
+  readonly #nodeIds: Set<NodeId>
   readonly #links = new Map<NodeId, Link>()
   /** Nodes of different sides do not reach each other. */
   #sides: ReadonlyMap<NodeId, number> = new Map()
@@ -61,14 +63,21 @@ export class Links {
   #separated: readonly NodeId[] = []
 
   constructor(nodeIds: readonly NodeId[], carry: Carry, memory: BufferPool | null = null) {
-    this.#nodeIds = nodeIds
+    this.#founders = nodeIds
+    this.#nodeIds = new Set(nodeIds)
     this.carry = carry
     this.memory = memory
   }
 
-  /** For one life of a node. */
+  /** All nodes that have run so far, or that the cluster begins with. */
+  get nodeIds(): ReadonlySet<NodeId> {
+    return this.#nodeIds
+  }
+
+  /** For one life of a node, which need not be a founder. */
   linkOf(nodeId: NodeId, clock: Clock): Link {
-    const others = this.#nodeIds.filter(other => other !== nodeId)
+    const others = this.#founders.filter(other => other !== nodeId)
+    this.#nodeIds.add(nodeId)
     const link = new Link(this, nodeId, others, clock)
     this.#links.set(nodeId, link)
     return link
@@ -102,7 +111,7 @@ export class Links {
 }
 
 export class Link implements Network<PeerMessage>, Calls {
-  /** All other nodes; in no place that anybody could connect to. */
+  /** The other founders; in no place that anybody could connect to. */
   readonly addresses: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]
   /** Never: these nodes all know each other. */
   readonly whenRefused = new Promise<never>(() => {})
@@ -134,7 +143,8 @@ export class Link implements Network<PeerMessage>, Calls {
 
   /** Connects with everybody who can be reached, and leaves all others. */
   meet(): void {
-    for (const { nodeId } of this.addresses) {
+    for (const nodeId of this.#links.nodeIds) {
+      if (nodeId === this.nodeId) continue
       const other = this.#links.at(nodeId)
       const canReach =
         other !== undefined &&

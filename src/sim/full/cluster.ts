@@ -35,7 +35,9 @@ export class NodesCluster {
   readonly scheduler: Scheduler
   readonly prng: Prng
   readonly plan: Plan
-  readonly machines: ReadonlyMap<number, Machine>
+  readonly #machines = new Map<number, Machine>()
+  /** Those that are in the cluster now: `add` and `takeAway` change them. */
+  readonly machines: ReadonlyMap<number, Machine> = this.#machines
   readonly links: Links
   readonly bucket: SimulatedBucket | null
   /** Of all frames: overwritten as soon as it is given back, so that whoever still looks at it is found out. */
@@ -58,28 +60,33 @@ export class NodesCluster {
     this.prng = this.scheduler.prng.fork()
     const { prng, scheduler } = this
     this.plan = drawPlan(prng, seed, wishes)
-    const { nodeIds, slowness, tuning, scrub, settings, hasStore } = this.plan
+    const { nodeIds, hasStore } = this.plan
     const onBroken = (kind: string, text: string) => this.broken(kind, text)
     this.clusterId = randomId(prng)
     this.links = new Links(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
     this.bucket = hasStore ? this.#newBucket() : null
+    for (const nodeId of nodeIds) this.#machines.set(nodeId, this.#newMachine(nodeId))
+  }
+
+  #newMachine(nodeId: NodeId): Machine {
+    const { slowness, tuning, scrub, settings, hasStore } = this.plan
     const configs = brokerConfigs({
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '2',
       'group.min.session.timeout.ms': '1',
     })
-    const machine = (nodeId: NodeId) =>
-      new Machine({
-        ...{ nodeId, scheduler, slowness, tuning, scrub, settings, onBroken },
-        prng: prng.fork(),
-        links: this.links,
-        bucket: this.bucket,
-        configs: { ...configs, hasStore },
-        onEvent: event => {
-          for (const listener of this.eventListeners) listener(nodeId, event)
-        },
-      })
-    this.machines = new Map(nodeIds.map(nodeId => [nodeId, machine(nodeId)]))
+    return new Machine({
+      ...{ nodeId, slowness, tuning, scrub, settings },
+      scheduler: this.scheduler,
+      prng: this.prng.fork(),
+      links: this.links,
+      bucket: this.bucket,
+      configs: { ...configs, hasStore },
+      onBroken: (kind, text) => this.broken(kind, text),
+      onEvent: event => {
+        for (const listener of this.eventListeners) listener(nodeId, event)
+      },
+    })
   }
 
   #newBucket(): SimulatedBucket {
@@ -204,6 +211,32 @@ export class NodesCluster {
   async format(nodeId: number, role: 'founder' | 'joins'): Promise<void> {
     const identity = newIdentity(this.prng, nodeId as NodeId)
     await this.machine(nodeId).format({ ...identity, clusterId: this.clusterId, isGuest: role === 'joins' })
+  }
+
+  /**
+   * A new machine joins the running cluster, as with `tidelog start --join`. `prepare` sets its options (`rack` …) before its first
+   * start. Returns its id when it serves clients.
+   */
+  async add(prepare: (machine: Machine) => void = () => {}): Promise<NodeId> {
+    const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
+    const machine = this.#newMachine(nodeId)
+    this.#machines.set(nodeId, machine)
+    prepare(machine)
+    await this.format(nodeId, 'joins')
+    this.count('nodes added')
+    this.start(nodeId)
+    if (!(await this.until(() => machine.life?.isServing === true, startLimitMs)) && !this.isBroken) {
+      this.broken('no start', `node ${nodeId} does not join`)
+    }
+    return nodeId
+  }
+
+  /** Kills a machine for good: clients and checks no longer know it. The metadata keeps the node until the scenario removes it. */
+  takeAway(nodeId: number): Machine {
+    const machine = this.machine(nodeId)
+    this.kill(nodeId)
+    this.#machines.delete(nodeId)
+    return machine
   }
 
   /** With three replicas, or one on a standalone node. Returns when all running nodes know it. */

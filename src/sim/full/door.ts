@@ -34,7 +34,6 @@ interface Shown {
 export class KafkaDoor implements ClientDoor {
   readonly prng: Prng
   readonly partitions: number
-  readonly nodes: readonly number[]
   readonly #cluster: NodesCluster
   readonly #latency: Prng
   /** By what a stored batch looks like: its first serial. */
@@ -50,7 +49,10 @@ export class KafkaDoor implements ClientDoor {
     this.prng = cluster.prng.fork()
     this.#latency = cluster.prng.fork()
     this.partitions = partitions
-    this.nodes = cluster.nodeIds
+  }
+
+  get nodes(): readonly number[] {
+    return this.#cluster.nodeIds
   }
 
   get nowMs(): number {

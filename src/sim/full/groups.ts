@@ -95,7 +95,7 @@ export class Groups implements Feature {
     for (; ; await cluster.sleep(againMs)) {
       const first = this.#prng.between(0, cluster.nodeIds.length)
       for (const nodeId of [...cluster.nodeIds.slice(first), ...cluster.nodeIds.slice(0, first)]) {
-        const { life } = cluster.machine(nodeId)
+        const life = cluster.machines.get(nodeId)?.life
         if (life?.isServing !== true || life.broker === null || life.engine === null) continue
         const process = {
           get alive() {

@@ -40,7 +40,7 @@ export class Health {
   /** What `tidelog cluster health` says at that node; "healthy" is judged. */
   async isHealthyAt(nodeId: number): Promise<boolean> {
     const cluster = this.#cluster
-    const { life } = cluster.machine(nodeId)
+    const life = cluster.machines.get(nodeId)?.life
     if (life?.isServing !== true || life.engine === null) return false
     const { engine } = life
     const { status } = await viewCurrentCluster(engine, () => engine.topics(), 0)
@@ -118,6 +118,6 @@ export class Health {
   }
 
   #hasDisk({ nodeId, diskId }: { readonly nodeId: number; readonly diskId: string }): boolean {
-    return this.#cluster.machine(nodeId).diskId === diskId
+    return this.#cluster.machines.get(nodeId)?.diskId === diskId
   }
 }

@@ -61,6 +61,8 @@ export class Machine {
   slowness = 1
   /** By how much its wall clock is ahead. */
   skewMs = 0
+  /** Its `--rack`, from the next start on. */
+  rack = ''
   /** It starts standalone, without `--peers`. */
   isAlone = false
   /** Files that the simulator has corrupted, until they are repaired. */
@@ -216,7 +218,8 @@ export class Machine {
     const identity = (await loadIdentity(life.disk)) as NodeIdentity
     const link: Link = links.linkOf(nodeId, clock)
     const nodeIds = () => link.addresses.map(other => other.nodeId)
-    const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack: '', settings })
+    const { rack } = this
+    const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack, settings })
     const broker = new Broker({ ...forBroker, storage: engine, calls: link })
     life.engine = engine
     life.broker = broker
