@@ -38,6 +38,7 @@ import { Proposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { Registration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
+import { livesInStore, StoredMetadata } from './stored-metadata.ts'
 import { Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 
@@ -45,6 +46,7 @@ export class Node implements NodeView {
   readonly ports: NodePorts
   readonly settings: NodeSettings
   readonly partitions: NodePartitions
+  readonly stored = new StoredMetadata(this)
   readonly #start: NodeStart
   readonly #applied: AppliedMetadata
   readonly #raft: RaftDriver
@@ -265,6 +267,7 @@ export class Node implements NodeView {
     this.ports.clusterClock?.close()
     this.#proposals.close()
     this.#reads.close()
+    this.stored.close()
   }
 
   // ── what the network brings
@@ -335,11 +338,21 @@ export class Node implements NodeView {
   /**
    * Resolves when the command is durable in the cluster and applied here; a refusal is an outcome. Asked again, as the same
    * request, over changes of leader. Rejects with `TIMED_OUT` (it may still be applied), `OVERLOADED` or `CLOSED`.
+   * In a cluster with diskless topics, a change that clients rely on also waits until the object store has it.
    */
   propose(command: Command, timeoutMs = proposeMs, id?: TopicId): Promise<Outcome> {
+    const { clock } = this.ports
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    // The command may remove the last diskless topic.
+    const wasInStore = livesInStore(this.metadata)
     return new Promise((resolve, reject) => {
-      const onEnd: Request['onEnd'] = result =>
-        typeof result === 'string' ? reject(requestError(result)) : resolve(result)
+      const onEnd: Request['onEnd'] = result => {
+        if (typeof result === 'string') reject(requestError(result))
+        else if (!this.stored.mustPrecede(command, result) || !(wasInStore || livesInStore(this.metadata)))
+          resolve(result)
+        else
+          this.stored.wait(this.metadata.applied, deadlineMs - clock.monotonicMs()).then(() => resolve(result), reject)
+      }
       this.request(command, timeoutMs, onEnd, id)
     })
   }
@@ -469,6 +482,10 @@ export class Node implements NodeView {
       case 'leaving':
         this.#peers.leaves(from.nodeId, message.incarnation)
         break
+      case 'askStored':
+      case 'stored':
+        this.stored.receive(from.nodeId, message)
+        break
       case 'askTime':
       case 'time':
         this.ports.clusterClock?.receive(from.nodeId, message)
@@ -507,13 +524,16 @@ export class Node implements NodeView {
   // ── the metadata
 
   #apply(entry: RaftEntry): void {
+    const before = this.metadata.applied
     const applied = this.#applied.apply(entry)
+    if (this.metadata.applied > before) this.stored.copier?.onCommand(entry.data)
     if (applied !== null) this.#proposals.applied(applied.requestId, applied.outcome)
   }
 
   #restore(snapshot: Snapshot): void {
     invariant(snapshot.index > 0 || this.chain === null, 'other nodes have not gone back to backups beside this one')
     const deleted = this.#applied.restore(snapshot)
+    this.stored.restored()
     this.#proposals.restored()
     for (const partition of deleted) this.#chain.feed({ type: 'metadata', partition, record: null })
     this.#applied.announce(null)
@@ -551,6 +571,7 @@ export class Node implements NodeView {
     if (leader !== this.#knownLeader) {
       this.#knownLeader = leader
       if (leader !== null) this.#proposals.askAgain()
+      this.stored.leaderChanged()
       this.ports.hooks.onLeader?.(leader)
     }
   }

@@ -113,6 +113,11 @@ const kinds: Kinds<OwnMessage> = {
     ({ token, index }) => ({ token, index: index < 0 ? null : (index as LogIndex) }),
   ),
   leaving: kind(71, message({ ...named('Leaving'), body: { incarnation: int64 } })),
+  askStored: kind(110, message({ ...sinceVersion1, name: 'AskStored', body: { applied: int64 } })),
+  stored: kind(
+    111,
+    message({ ...sinceVersion1, name: 'Stored', body: { era: int64, applied: int64, nextProducerId: int64 } }),
+  ),
   askTime: kind(72, message({ ...sinceVersion1, name: 'AskTime', body: { sentAtMs: float64 } })),
   time: kind(
     73,

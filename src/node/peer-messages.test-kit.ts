@@ -184,6 +184,8 @@ const ownMessages: Fields<OwnMessage> = {
   askCommit: fc.record({ token: count }),
   commit: fc.record({ token: count, index: fc.option(index) }),
   leaving: fc.record({ incarnation: count }),
+  askStored: fc.record({ applied: count }),
+  stored: fc.record({ era: count, applied: count, nextProducerId: count }),
   askTime: fc.record({ sentAtMs: count }),
   time: fc.record({ sentAtMs: count, wallMs: count, clusterMs: count }),
 }

@@ -51,6 +51,10 @@ export type PeerMessage =
   | { readonly type: 'commit'; readonly token: number; readonly index: LogIndex | null }
   /** The sender is about to stop, and hands over what it has: it gets no new work. To everybody. */
   | { readonly type: 'leaving'; readonly incarnation: number }
+  /** To the leader: the sender waits until the object store has the metadata up to this value of `Metadata.applied`. */
+  | { readonly type: 'askStored'; readonly applied: number }
+  /** The object store has that state of the metadata. */
+  | { readonly type: 'stored'; readonly era: number; readonly applied: number; readonly nextProducerId: number }
   /** `sentAtMs`: by the sender's monotonic clock; it comes back in the response. */
   | { readonly type: 'askTime'; readonly sentAtMs: number }
   /** `wallMs`: the sender's own clock. `clusterMs`: the cluster's time as the sender knows it, or -1. */

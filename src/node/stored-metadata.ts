@@ -1,0 +1,193 @@
+/**
+ * How much of the metadata the object store has. A command is *stored* when every restore from now on will include it. Positions are values
+ * of `Metadata.applied`.
+ *
+ *     any node: when(applied) ── askStored ──► leader: copier puts the commands, checks for a later era ── stored ──► all nodes
+ *
+ * This class only keeps count. The leader's copier (`engine/tiering/metadata-log.ts`) talks to the store.
+ */
+import { TidelogError } from '../base/errors.ts'
+import type { NodeId } from '../base/ids.ts'
+import type { Command } from '../cluster/commands.ts'
+import type { Metadata } from '../cluster/metadata.ts'
+import type { Outcome } from '../cluster/outcome.ts'
+import type { Timer } from '../io/clock.ts'
+import type { PeerMessage } from './peer-messages.ts'
+import { requestError } from './requests.ts'
+import type { NodeView } from './view.ts'
+
+/** A state of the metadata that the store has. */
+export interface StoredMark {
+  readonly applied: number
+  readonly nextProducerId: number
+}
+
+/** What copies the metadata to the store while this node leads. */
+export interface MetadataCopier {
+  /** A command was applied for the first time, and made `Metadata.applied` what it is now. */
+  onCommand(encoded: Buffer): void
+  /** `wanted` has risen, or the leader has changed. */
+  wake(): void
+}
+
+interface Waiter {
+  readonly applied: number
+  readonly onStored: () => void
+  readonly onClosed?: () => void
+}
+
+/** A request or its response may be lost. */
+const askAgainMs = 250
+
+/** A restore skips a million producer ids (`cluster/lives.ts`), so this many above the stored state are never given out twice. */
+const unstoredProducerIdsMax = 500_000
+
+const clientChanges: ReadonlySet<Command['do']> = new Set([
+  'createTopic',
+  'createPartitions',
+  'configureTopic',
+  'assignReplicas',
+  'deleteTopic',
+  'changeUsers',
+  'changeAcls',
+  'changeQuotas',
+  'configureBrokers',
+] as const)
+
+export class StoredMetadata {
+  copier: MetadataCopier | null = null
+  readonly #node: NodeView
+  readonly #waiters = new Set<Waiter>()
+  #mark: StoredMark = { applied: 0, nextProducerId: Number.NEGATIVE_INFINITY }
+  #wanted = 0
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(node: NodeView) {
+    this.#node = node
+  }
+
+  /** As far as this node knows; 0 after a start. Never above what it has applied. */
+  get through(): number {
+    return this.#mark.applied
+  }
+
+  /** The highest position that this node, or a node that asked it, has waited for. */
+  get wanted(): number {
+    return this.#wanted
+  }
+
+  has(applied: number): boolean {
+    return applied <= this.through
+  }
+
+  /** Calls `onStored` once, at once if it can. The wait has no time limit; the result cancels it. */
+  when(applied: number, onStored: () => void): () => void {
+    return this.#add({ applied, onStored })
+  }
+
+  /** Rejects with `TIMED_OUT` or `CLOSED`. */
+  wait(applied: number, timeoutMs: number): Promise<void> {
+    if (this.has(applied)) return Promise.resolve()
+    if (this.#isClosed) return Promise.reject(requestError('CLOSED'))
+    return new Promise((resolve, reject) => {
+      const timer = this.#node.ports.clock.setTimer(Math.max(0, timeoutMs), () => {
+        cancel()
+        reject(
+          new TidelogError('TIMED_OUT', 'the object store did not confirm the change in time; it may still be made'),
+        )
+      })
+      const ending = (end: () => void) => () => {
+        timer.cancel()
+        end()
+      }
+      const onClosed = ending(() => reject(requestError('CLOSED')))
+      const cancel = this.#add({ applied, onStored: ending(resolve), onClosed })
+    })
+  }
+
+  /** Whether a client may learn of this outcome only when it is stored. A refusal counts too: `EXISTS` is a promise. */
+  mustPrecede(command: Command, outcome: Outcome): boolean {
+    if (command.do !== 'allocateProducerIds') return clientChanges.has(command.do)
+    return outcome.ok && outcome.value + command.count > this.#mark.nextProducerId + unstoredProducerIdsMax
+  }
+
+  /** The leader's copier has put this state, and found no later era afterwards. */
+  advance(mark: StoredMark): void {
+    if (this.#isClosed || mark.applied <= this.through) return
+    this.#note(mark)
+    for (const nodeId of this.#node.others) this.#tell(nodeId)
+  }
+
+  receive(from: NodeId, message: Extract<PeerMessage, { readonly type: 'askStored' | 'stored' }>): void {
+    const { metadata, isLeader } = this.#node
+    // A node that is behind asks again for the rest. So it never takes a command of another history for stored.
+    const applied = Math.min(message.applied, metadata.applied)
+    if (message.type === 'stored') {
+      if (message.era === metadata.era && applied > this.through) this.#note({ ...message, applied })
+    } else if (this.through > 0 && this.has(message.applied)) this.#tell(from)
+    else if (isLeader) this.#want(applied)
+  }
+
+  leaderChanged(): void {
+    this.copier?.wake()
+    this.#ask()
+  }
+
+  /** A snapshot has replaced the state. An older one comes from a cluster that went back to backups. */
+  restored(): void {
+    if (this.#node.metadata.applied >= this.through) return
+    this.#mark = { applied: 0, nextProducerId: Number.NEGATIVE_INFINITY }
+    this.#wanted = 0
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    for (const { onClosed } of this.#waiters) onClosed?.()
+    this.#waiters.clear()
+  }
+
+  #add(waiter: Waiter): () => void {
+    if (this.has(waiter.applied)) waiter.onStored()
+    else if (!this.#isClosed) {
+      this.#waiters.add(waiter)
+      const isNew = waiter.applied > this.#wanted || this.#timer === null
+      this.#want(waiter.applied)
+      if (isNew) this.#ask()
+    }
+    return () => void this.#waiters.delete(waiter)
+  }
+
+  #want(applied: number): void {
+    if (applied <= this.#wanted) return
+    this.#wanted = applied
+    if (this.#node.isLeader) this.copier?.wake()
+  }
+
+  #ask(): void {
+    const { isLeader, leader, ports } = this.#node
+    this.#timer?.cancel()
+    this.#timer = null
+    if (this.#waiters.size === 0 || isLeader) return
+    if (leader !== null) this.#node.tell(leader, { type: 'askStored', applied: this.#wanted })
+    this.#timer = ports.clock.setTimer(askAgainMs, () => this.#ask())
+  }
+
+  #tell(to: NodeId): void {
+    this.#node.tell(to, { type: 'stored', era: this.#node.metadata.era, ...this.#mark })
+  }
+
+  #note({ applied, nextProducerId }: StoredMark): void {
+    this.#mark = { applied, nextProducerId }
+    for (const waiter of [...this.#waiters]) {
+      if (this.has(waiter.applied) && this.#waiters.delete(waiter)) waiter.onStored()
+    }
+  }
+}
+
+/** Whether clients were promised that the cluster survives the loss of all disks. */
+export function livesInStore({ topics, featureLevel }: Metadata): boolean {
+  if (featureLevel < 11) return false
+  return [...topics.values()].some(({ replication }) => (replication.flush as string) === 'store')
+}
