@@ -3,7 +3,7 @@
  * failure: the writer slows down to what its live replicas take. These functions only decide; `writer.ts` acts.
  */
 import type { NewBatch, SegmentLimits } from './events.ts'
-import { type Chain, isDue, type Progress, type Turn, type Writer } from './state.ts'
+import { type Chain, isAlone, isDue, type Progress, type Turn, type Writer } from './state.ts'
 
 type View = Pick<Turn, 'chain' | 'store'>
 
@@ -14,8 +14,9 @@ export function uncommittedBytes(writer: Writer): number {
 }
 
 /** Fewer replicas answer than have to for a commit. */
-export function isStuck(chain: Chain, { replicas, ackQuorum, next }: Writer): boolean {
-  if (replicas.length === 1) return false
+export function isStuck(chain: Chain, writer: Writer): boolean {
+  if (isAlone(writer)) return false
+  const { replicas, ackQuorum, next } = writer
   let answering = 0
   for (const { state, durableEnd, progressMs } of replicas) {
     const isSilent = durableEnd < next && isDue(chain, progressMs, chain.settings.resendMs)
@@ -42,7 +43,7 @@ function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, byte
   if (own === 0) return true
   const { uncommittedBytes: all, stuckBytes, settings } = chain
   const fits = own + bytes <= settings.uncommittedBytesMax
-  if (writer.replicas.length === 1) return fits
+  if (isAlone(writer)) return fits
   const { stuckBytesMax } = store
   const isSilent = isStuck(chain, writer)
   if (isSilent && isShort) return true

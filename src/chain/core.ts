@@ -57,7 +57,7 @@ import {
 import { partitionKey } from './segment.ts'
 import { type ChainSettings, defaultChainSettings } from './settings.ts'
 import { isSound } from './soundness.ts'
-import { type Chain, isDue, type LocalSegment, type Proposal, type Turn, type Writer } from './state.ts'
+import { type Chain, isAlone, isDue, type LocalSegment, type Proposal, type Turn, type Writer } from './state.ts'
 import type { SegmentStore } from './store.ts'
 import {
   isWaiting,
@@ -157,6 +157,7 @@ function restoredCopy(restored: RestoredSegment): LocalSegment {
     partition,
     id: segment,
     base,
+    isCache: false,
     epoch,
     fenceEpoch: Math.max(fenceEpoch, epoch),
     durableFence: Math.max(fenceEpoch, epoch),
@@ -423,7 +424,7 @@ function onTick(turn: Turn, nowMs: number): void {
 
 function count(chain: Chain, writer: Writer): void {
   chain.heldBytes += writer.bufferBytes
-  if (writer.replicas.length === 1) return
+  if (isAlone(writer)) return
   const bytes = uncommittedBytes(writer)
   chain.uncommittedBytes += bytes
   if (isStuck(chain, writer)) chain.stuckBytes += bytes

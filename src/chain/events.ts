@@ -173,6 +173,8 @@ export type ChainRecord =
       readonly base: Offset
       readonly epoch: number
       readonly producers: readonly ProducerState[] | null
+      /** A cache copy: nothing that is written of it has to be durable, and the next start must not find it. */
+      readonly isCache?: true
     }
   | { readonly kind: 'batch'; readonly segment: SegmentId; readonly batch: Batch }
   | { readonly kind: 'fence'; readonly segment: SegmentId; readonly epoch: number }

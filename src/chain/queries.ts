@@ -6,7 +6,7 @@ import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { expireProducers, type ProducerState, type ProducerTable } from '../log/producers.ts'
 import { readableEnd } from './replica.ts'
 import { archivedEnd, isReplica, type PartitionId, partitionKey, segmentAt, unsealed } from './segment.ts'
-import type { Chain, LocalSegment, PartitionState } from './state.ts'
+import { type Chain, isAlone, type LocalSegment, type PartitionState } from './state.ts'
 import { highWatermarkOf } from './watermark.ts'
 
 export type ReadLimit =
@@ -41,7 +41,7 @@ export function readLimit(chain: Chain, partition: PartitionId, offset: Offset):
   const end = local === undefined ? segment.base : readableEnd(local)
   if (offset < end) return { kind: 'here', segment: segment.id, end }
   const archived = archivedEnd(segment)
-  const isOpenHere = segment.end === null && isReplica(segment, chain.self)
+  const isOpenHere = segment.end === null && (isReplica(segment, chain.self) || local?.isCache === true)
   if (isOpenHere && offset >= archived) return { kind: 'wait', end: highWatermark(chain, partition) }
   const others = segment.complete ?? segment.replicas.map(({ nodeId }) => nodeId)
   const holders = others.filter(nodeId => nodeId !== chain.self.nodeId)
@@ -74,10 +74,11 @@ export function roleOf(chain: Chain, partition: PartitionId): Role {
 export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
   const writing = chain.partitions.get(partitionKey(partition))?.writing ?? null
   const writer = writing === null ? undefined : chain.writers.get(writing)
-  if (writer === undefined || writer.replicas.length > 1 || writer.isLeaseBound) return false
+  if (writer === undefined || !isAlone(writer) || writer.isLeaseBound) return false
   if (chain.segments.get(writer.segment)?.fenceEpoch !== writer.epoch) return false
   if (writer.phase !== 'frozen') return writer.phase !== 'placing' && writer.phase !== 'stopped'
-  return writer.roll?.next?.replicas.every(({ nodeId }) => nodeId === chain.self.nodeId) === true
+  const next = writer.roll?.next
+  return next?.writer === chain.self.nodeId && next.replicas.every(({ nodeId }) => nodeId === chain.self.nodeId)
 }
 
 /**

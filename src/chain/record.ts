@@ -7,7 +7,7 @@ import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import { verifyAndSeal } from './copies.ts'
 import { noteRecovered } from './recoverer.ts'
-import { dropCopy, dropSurplus, noteRemovals } from './removal.ts'
+import { dropCopy, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
 import { learnEpoch, noteCommit, segmentRecord, stateOf } from './replica.ts'
 import { isLeaseBound, isPerhapsLost, producersBefore, resumeWriting } from './resume.ts'
@@ -16,6 +16,7 @@ import {
   hasChecksum,
   isOfEarlierLife,
   isReplica,
+  mayAckUnsynced,
   mayLackCommitted,
   type Partition,
   type PartitionId,
@@ -50,6 +51,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
   noteRecovered(turn, state, record)
   for (const segment of changed ?? record.chain) fitRepair(turn, state, segment)
   for (const segment of changed ?? record.chain) dropSurplus(turn, segment)
+  evictCaches(turn, state, record)
   noteRemovals(turn, state, record)
   const highWatermark = highWatermarkOf(turn.chain, state)
   if (highWatermark > shown) turn.effects.push({ do: 'readable', partition, highWatermark })
@@ -151,7 +153,7 @@ function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment
   if (found === null) return
   if (isCurrent) local.found = null
   const isOnly = segment.replicas.length === 1 && isReplica(segment, self)
-  const isLacking = found.isUnsynced === true && config.flush === 'relaxed'
+  const isLacking = found.isUnsynced === true && config.flush === 'relaxed' && mayAckUnsynced(segment)
   if (found.standing === 'damaged' && !isOnly) local.standing = 'damaged'
   else if (found.standing === 'dirty' || isLacking) local.standing = 'dirty'
   else local.standing = 'clean'
@@ -176,7 +178,8 @@ function forgetOldProducers({ chain }: Turn, record: Partition): void {
 }
 
 function fitStray(turn: Turn, state: PartitionState, local: LocalSegment, record: Partition): void {
-  if (isReplacedEmpty(local, record) || isCompacted(local, record)) {
+  // A cache copy is made from the record, so it is never ahead of it.
+  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
     dropCopy(turn, local)
     return
   }
@@ -237,6 +240,11 @@ function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
   }
   if (local.commit > end && segment.replicas.length > 1) {
     halt(turn, `segment ${local.id} is sealed at ${end}, below the commit offset ${local.commit} known here`)
+    return
+  }
+  // The only replica has lost what it acknowledged.
+  if (local.isCache && local.commit > end) {
+    dropCopy(turn, local)
     return
   }
   // The segment was cut down to this replica, which was being completed: nothing is left to fetch.

@@ -26,7 +26,9 @@ export function dropCopy(turn: Turn, local: LocalSegment): void {
   chain.behind.delete(local.id)
   // What was to be compared with it is nothing to begin another one with.
   if (chain.postponed.length > 0) forgetPostponed(chain, local.id)
-  stateOf(chain, local.partition).copies.delete(local.id)
+  const { copies, caches } = stateOf(chain, local.partition)
+  copies.delete(local.id)
+  caches.delete(local.id)
 }
 
 function forgetPostponed({ postponed }: Chain, id: SegmentId): void {
@@ -41,8 +43,23 @@ export function dropSurplus(turn: Turn, segment: Segment): void {
   const { chain } = turn
   const local = chain.segments.get(segment.id)
   if (local === undefined || segment.state !== 'sealed' || !chain.isCurrent) return
-  if (isNamed(turn, segment) || chain.repairs.has(segment.id)) return
+  if (local.isCache || isNamed(turn, segment) || chain.repairs.has(segment.id)) return
   if ((segment.complete ?? []).length > 0 || needsNoReplica(segment)) dropCopy(turn, local)
+}
+
+/**
+ * The cache copy of a sealed segment goes once the records can be read elsewhere. The newest stays while this node goes on writing the
+ * partition, for consumers that are a little behind.
+ */
+export function evictCaches(turn: Turn, state: PartitionState, record: Partition): void {
+  const { chain } = turn
+  for (const id of state.caches) {
+    const local = chain.segments.get(id) as LocalSegment
+    const segment = segmentRecord(chain, state.id, id)
+    if (segment?.state !== 'sealed' || ((segment.complete ?? []).length === 0 && !needsNoReplica(segment))) continue
+    const isRecent = segment === record.chain.at(-2) && state.writing !== null && local.standing === 'clean'
+    if (!isRecent || chain.full.includes(chain.self.nodeId)) dropCopy(turn, local)
+  }
 }
 
 /** A drop is durable: nothing of it can come back. */

@@ -38,6 +38,9 @@ export function onRepair(
     known.sources = others
     return
   }
+  // A replica is made anew: a cache copy would be gone after the next start.
+  const local = chain.segments.get(id)
+  if (local?.isCache === true) dropCopy(turn, local)
   const repair: Repair = {
     partition,
     segment: id,

@@ -7,7 +7,15 @@
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { noteBatch, type ProducerState } from '../log/producers.ts'
 import type { Batch, MessageOf, Peer, Standing, Unfit } from './messages.ts'
-import { isReplica, mayLackCommitted, type PartitionId, partitionKey, type Segment, unsealed } from './segment.ts'
+import {
+  isReplica,
+  mayAckUnsynced,
+  mayLackCommitted,
+  type PartitionId,
+  partitionKey,
+  type Segment,
+  unsealed,
+} from './segment.ts'
 import {
   type Chain,
   halt,
@@ -31,13 +39,16 @@ export function openLocal(
   base: Offset,
   epoch: number,
   producers: readonly ProducerState[] | null,
+  isCache = false,
 ): LocalSegment {
   const { chain } = turn
-  const openedBy = write(turn, { kind: 'open', partition, segment: id, base, epoch, producers })
+  const opened = { kind: 'open', partition, segment: id, base, epoch, producers } as const
+  const openedBy = write(turn, isCache ? { ...opened, isCache } : opened)
   const local: LocalSegment = {
     partition,
     id,
     base,
+    isCache,
     epoch,
     fenceEpoch: epoch,
     durableFence: epoch,
@@ -64,6 +75,7 @@ export function openLocal(
   chain.segments.set(id, local)
   const state = stateOf(chain, partition)
   state.copies.add(id)
+  if (isCache) state.caches.add(id)
   if (state.record?.chain.at(-1)?.id !== id) state.hasStrays = true
   return local
 }
@@ -79,6 +91,7 @@ export function stateOf(chain: Chain, partition: PartitionId): PartitionState {
     id: partition,
     record: null,
     copies: new Set(),
+    caches: new Set(),
     hasStrays: true,
     writing: null,
     recovering: null,
@@ -122,7 +135,7 @@ function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: n
   if (!chain.mayHaveLost) return { kind: 'new' }
   // By the first lease this node knows all that was opened before this boot.
   if (segment === undefined) return { kind: chain.isCurrent ? 'new' : 'unclear' }
-  if (record?.config.flush === 'sync') return { kind: 'new' }
+  if (record?.config.flush === 'sync' || !mayAckUnsynced(segment)) return { kind: 'new' }
   // Opened for an earlier boot of this node, it may have been written, acknowledged and lost.
   const mine = segment.replicas.find(({ nodeId }) => nodeId === chain.self.nodeId)
   if (mine === undefined) return { kind: 'unclear' }
@@ -252,6 +265,8 @@ export function takeBatch(turn: Turn, local: LocalSegment, batch: Batch, kind: '
   noteProducer(chain, local, batch)
   local.end = batch.end
   const number = write(turn, { kind: 'batch', segment: local.id, batch })
+  // Nothing waits for a cache copy, and it acknowledges nothing.
+  if (local.isCache) return
   chain.pending.push({ write: number, kind, segment: local.id, end: batch.end })
   if (!local.isClosed && local.writer !== chain.self.nodeId) chain.behind.add(local.id)
 }
@@ -342,6 +357,10 @@ export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): vo
   const { segment, epoch } = message
   const local = chain.segments.get(segment) ?? openForFence(turn, from, message)
   if (local === null || isUnclear(chain, local) || local.base !== message.segmentBase) return
+  if (local.isCache) {
+    sendUnfitReply(turn, from.nodeId, message, 'stranger')
+    return
+  }
   if (isSealedInEarlierLife(chain, local)) {
     sendFenceReply(turn, local, from.nodeId, epoch, local.end)
     return
@@ -381,17 +400,7 @@ function openForFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): Loca
   const { partition, segment, segmentBase, epoch } = message
   const absence = absenceOf(turn.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
-  if (absence.kind === 'unfit') {
-    const { reason } = absence
-    send(turn, from.nodeId, 'control', {
-      type: 'fenceReply',
-      segment,
-      epoch,
-      standing: reason,
-      end: segmentBase,
-      commit: segmentBase,
-    })
-  }
+  if (absence.kind === 'unfit') sendUnfitReply(turn, from.nodeId, message, absence.reason)
   return absence.kind === 'new' ? openLocal(turn, partition, segment, segmentBase, 0, null) : null
 }
 
@@ -408,7 +417,7 @@ export function onRecoveryAppend(turn: Turn, from: Peer, message: MessageOf<'rec
   const { segment, segmentBase, epoch, batches, producers } = message
   const local = chain.segments.get(segment) ?? openForRecovery(turn, from, message)
   if (local === null || isUnclear(chain, local) || local.base !== segmentBase) return
-  if (isSealedInEarlierLife(chain, local)) {
+  if (local.isCache || isSealedInEarlierLife(chain, local)) {
     sendUnfit(turn, from.nodeId, message, 'stranger')
     return
   }
@@ -506,6 +515,8 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
 export function onWrittenEarly(turn: Turn, segment: SegmentId, end: Offset, isSynced: boolean): void {
   const local = turn.chain.segments.get(segment)
   if (local === undefined || local.isClosed || end <= local.durableEnd || end > local.end) return
+  const known = isSynced ? null : segmentRecord(turn.chain, local.partition, segment)
+  if (known === undefined || (known !== null && !mayAckUnsynced(known))) return
   local.durableEnd = end
   local.earlyEnd = end
   if (isSynced) local.syncedEnd = end
@@ -544,6 +555,11 @@ function sendFenced(turn: Turn, to: NodeId, { segment, epoch }: Asked, fenceEpoc
 
 function sendUnfit(turn: Turn, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
   send(turn, to, 'control', { type: 'unfit', segment, epoch, reason })
+}
+
+function sendUnfitReply(turn: Turn, to: NodeId, fence: MessageOf<'fence'>, standing: Unfit): void {
+  const { segment, epoch, segmentBase } = fence
+  send(turn, to, 'control', { type: 'fenceReply', segment, epoch, standing, end: segmentBase, commit: segmentBase })
 }
 
 function sendGap(turn: Turn, local: LocalSegment, to: NodeId): void {

@@ -22,6 +22,7 @@ import {
   predecessor,
   type Segment,
   unsealed,
+  writesToCache,
 } from './segment.ts'
 import type { Chain, LocalSegment, PartitionState, Turn } from './state.ts'
 import { later } from './store.ts'
@@ -48,7 +49,7 @@ export function resumeWriting(turn: Turn, state: PartitionState, record: Partiti
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
   if (open === null || !isMine || open.replicas.length > 1 || chain.writers.has(open.id)) return
   // The controller has it recovered.
-  if (isOfEarlierLife(record, open)) return
+  if (isOfEarlierLife(record, open) || writesToCache(open)) return
   const local = chain.segments.get(open.id)
   // Somebody recovers it: so the record will say, if it does not yet.
   if (open.state !== 'open' || (local !== undefined && local.fenceEpoch > open.writeEpoch)) return

@@ -26,11 +26,13 @@ import {
   type Placement,
   predecessor,
   type Segment,
+  writesToCache,
 } from './segment.ts'
 import {
   type Chain,
   type Entry,
   halt,
+  isAlone,
   isDue,
   type Progress,
   propose,
@@ -133,7 +135,7 @@ function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, start
   if (writer.commit === writer.next) return !(writer.isFull && isCompleting(chain, writer))
   const { drainMs, replicaTimeoutMs, resendMs } = chain.settings
   // Where this node's disk is full nothing more comes there, and others have room.
-  const hasAll = ownCopy(chain, writer).durableEnd >= writer.next
+  const hasAll = writer.isCache || ownCopy(chain, writer).durableEnd >= writer.next
   const stillMsMax = chain.full.includes(chain.self.nodeId) && !hasAll ? resendMs : replicaTimeoutMs
   const isCarriedOver = next?.writer === chain.self.nodeId && !writer.isFull
   const isEnough = isCarriedOver && writer.commit > writer.base && uncommittedBytes(writer) * 2 <= writer.bytes
@@ -144,7 +146,7 @@ function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, en
   const { partition, segment, epoch } = writer
   const { reason } = roll
   // flush: relaxed. What the record says of an only copy must outlive a crash: nobody else could give what it lacks.
-  if (writer.replicas.length === 1 && ownCopy(turn.chain, writer).syncedEnd < end) return
+  if (isAlone(writer) && ownCopy(turn.chain, writer).syncedEnd < end) return
   // Not frozen yet, it goes on and may end further behind.
   if (!turn.store.mayEnd(segment, end)) return
   const facts = factsOf(turn, writer, end)
@@ -289,7 +291,7 @@ export function beginWriting(
   const { id, base, writeEpoch } = segment
   const writer = addWriter(chain, partition, segment, isLeaseBound, { end: base, bytes: 0 })
   const known = producers === null ? null : atBase(turn, writer, producers)
-  const local = openLocal(turn, partition, id, base, writeEpoch, known)
+  const local = openLocal(turn, partition, id, base, writeEpoch, known, writer.isCache)
   local.writer = chain.self.nodeId
   if (carried !== null) takeOver(turn, writer, carried)
   if (producers !== null) startWriting(turn, writer)
@@ -325,6 +327,7 @@ export function addWriter(
     epoch: writeEpoch,
     leaderEpoch,
     ackQuorum,
+    isCache: writesToCache(segment),
     isLeaseBound,
     phase: 'starting',
     next: held.end,

@@ -130,7 +130,7 @@ export function partitionKey({ topicId, index }: PartitionId): PartitionKey {
   return keys[index]
 }
 
-/** Where the next segment goes. The writer is one of the replicas. */
+/** Where the next segment goes. A writer that is not among the replicas keeps a cache copy. */
 export interface Placement {
   readonly writer: NodeId
   /** The writer's boot that was meant: a node that has restarted since must not take over blindly. */
@@ -207,6 +207,19 @@ export const hasChecksum = ({ checksum }: Pick<Segment, 'checksum'>): boolean =>
 export function isReplica(segment: Segment, node: { readonly nodeId: NodeId; readonly diskId: DiskId }): boolean {
   return segment.replicas.some(replica => replica.nodeId === node.nodeId && replica.diskId === node.diskId)
 }
+
+/**
+ * Of an unsealed segment: its writer is not a replica. The writer's copy is then a cache copy, which serves reads and resends. It counts in
+ * no quorum, answers no fence and does not outlive the process.
+ */
+export const writesToCache = ({ writer, replicas }: Pick<Placement, 'writer' | 'replicas'>): boolean =>
+  !replicas.some(({ nodeId }) => nodeId === writer)
+
+/**
+ * With flush: relaxed a replica acknowledges before its sync. The only replica of another node's segment does not: its writer could not
+ * tell when it may seal the segment.
+ */
+export const mayAckUnsynced = (segment: Segment): boolean => segment.replicas.length > 1 || !writesToCache(segment)
 
 /** The segment that holds `offset`: the one that ends behind it, or the unsealed one. Null below the chain's first base. */
 export function segmentAt(partition: Pick<Partition, 'chain'>, offset: Offset): Segment | null {

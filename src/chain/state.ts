@@ -86,6 +86,8 @@ export interface PartitionState {
   record: Partition | null
   /** Segments of which this node has bytes, in the order in which it got to know them. */
   readonly copies: Set<SegmentId>
+  /** Those of them that are cache copies. */
+  readonly caches: Set<SegmentId>
   /** Some of them are not in the record: not yet, or not any more. */
   hasStrays: boolean
   /** The segment that this node writes, or wrote last. */
@@ -118,6 +120,8 @@ export interface LocalSegment {
   readonly partition: PartitionId
   readonly id: SegmentId
   readonly base: Offset
+  /** This node writes or wrote the segment without being a replica (`writesToCache`). */
+  readonly isCache: boolean
   /** The only epoch under which it is written normally; 0 while only a fence or a recovery told of it. */
   epoch: number
   /** Nothing with a lower epoch is accepted. */
@@ -176,6 +180,8 @@ export interface Writer {
   readonly epoch: number
   readonly leaderEpoch: LeaderEpoch
   readonly ackQuorum: number
+  /** Its own copy is a cache copy, and not among `replicas`. */
+  readonly isCache: boolean
   /** Nobody can fence it: without a lease it must not do anything. */
   readonly isLeaseBound: boolean
   /**
@@ -196,7 +202,7 @@ export interface Writer {
   trimmedCount: number
   /** Index in `entries` of the first one that is not committed. */
   committed: number
-  /** Index in `entries` of the first one that is not on this node's disk. */
+  /** Index in `entries` of the first one that is not on this node's disk; with a cache copy, on no replica's. */
   local: number
   /** Produces that wait for the next segment, for the producers' state, or for commits. */
   readonly buffer: Produce[]
@@ -413,5 +419,8 @@ export function halt(turn: Turn, sentence: string): void {
   turn.chain.halted = sentence
   turn.effects.push({ do: 'halt', sentence })
 }
+
+/** The writer has the only replica itself: it sends nothing, and waits for nothing but its disk. */
+export const isAlone = ({ replicas, isCache }: Writer): boolean => replicas.length === 1 && !isCache
 
 export const isDue = (chain: Chain, sinceMs: number, waitMs: number): boolean => chain.pacedMs - sinceMs >= waitMs

@@ -1,6 +1,6 @@
 /**
  * The writer of an open segment: gives offsets, sends to the replicas, counts what is durable where, commits and answers. Its
- * own copy is one of the replicas and goes through the same code (`replica.ts`); sealing and opening are in `roll.ts`.
+ * own copy is one of the replicas, or a cache copy, and goes through the same code (`replica.ts`); sealing and opening are in `roll.ts`.
  *
  *     produce ──► append to the own copy and to the others ──► acks ──► commit ──► answers, readers
  */
@@ -25,6 +25,7 @@ import {
   type Chain,
   type Entry,
   halt,
+  isAlone,
   isDue,
   type LocalSegment,
   type Produce,
@@ -212,7 +213,7 @@ function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): Pr
   const isBehind = uncommitted > 0 && uncommitted + batch.bytes > settings.uncommittedBytesMax
   if (isFull || isBehind) return refuse(turn, token, 'THROTTLED', true)
   if (!mayStick(turn, writer, batch.bytes)) return refuse(turn, token, 'NOT_ENOUGH_REPLICAS', true)
-  if (writer.replicas.length > 1) turn.chain.uncommittedBytes += batch.bytes
+  if (!isAlone(writer)) turn.chain.uncommittedBytes += batch.bytes
   appendHere(turn, writer, local, placed, token, acks)
   sendBatch(turn, writer, local, placed)
   spendCredit(writer, batch.bytes)
@@ -273,7 +274,7 @@ export function appendHere(
     retries: null,
   }
   writer.entries.push(entry)
-  if (writer.replicas.length > 1 || writer.isLeaseBound) turn.chain.watched.add(writer.segment)
+  if (!isAlone(writer) || writer.isLeaseBound) turn.chain.watched.add(writer.segment)
   takeBatch(turn, local, batch, 'append')
   return entry
 }
@@ -510,14 +511,14 @@ function advanceCommit(turn: Turn, writer: Writer): void {
   const before = uncommittedBytes(writer)
   writer.commit = commit
   if (writer.roll !== null) writer.roll.advancedMs = chain.pacedMs
-  if (writer.replicas.length > 1) chain.unpublished.add(writer.segment)
+  if (!isAlone(writer)) chain.unpublished.add(writer.segment)
   learnCommit(turn, ownCopy(chain, writer), commit)
   const { entries } = writer
   while (writer.committed < entries.length && entries[writer.committed]!.end <= commit) {
     answerEntry(turn, writer, entries[writer.committed]!, true)
     writer.committed += 1
   }
-  if (writer.replicas.length > 1) chain.uncommittedBytes -= before - uncommittedBytes(writer)
+  if (!isAlone(writer)) chain.uncommittedBytes -= before - uncommittedBytes(writer)
 }
 
 export const isFrozen = (writer: Writer): boolean =>
@@ -535,11 +536,11 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
   return best
 }
 
-/** acks=1: this node's disk has it. */
+/** acks=1: this node's disk has it. A cache copy is lost with the process, so then one replica must have it. */
 function answerLocal(turn: Turn, writer: Writer): void {
   if (isFrozen(writer)) return
   const { entries } = writer
-  const { durableEnd } = ownCopy(turn.chain, writer)
+  const durableEnd = writer.isCache ? longestEnd(writer) : ownCopy(turn.chain, writer).durableEnd
   // Without a lease another writer may have begun, and only a commit still tells the truth.
   const vouches = hasLease(turn.chain)
   while (writer.local < entries.length && entries[writer.local]!.end <= durableEnd) {
@@ -547,6 +548,9 @@ function answerLocal(turn: Turn, writer: Writer): void {
     writer.local += 1
   }
 }
+
+const longestEnd = ({ replicas, base }: Writer): number =>
+  replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
 
 function answerEntry(turn: Turn, writer: Writer, entry: Entry, isCommitted: boolean): void {
   if (!entry.isAnswered && (isCommitted || entry.acks === 1)) {
@@ -636,7 +640,7 @@ export function isWaiting(writer: Writer): boolean {
   const { phase, place, roll, replicas, next, commit, isLeaseBound } = writer
   if (phase === 'stopped') return false
   if (phase === 'starting' || place !== null || roll !== null || writer.buffer.length > 0) return true
-  if (replicas.length === 1) return isLeaseBound && commit < next
+  if (isAlone(writer)) return isLeaseBound && commit < next
   return commit < next || replicas.some(({ state, durableEnd }) => state === 'live' && durableEnd < next)
 }
 
@@ -644,7 +648,7 @@ export function isWaiting(writer: Writer): boolean {
 export function watchReplicas(turn: Turn, writer: Writer): void {
   const { chain } = turn
   const { settings } = chain
-  if (writer.phase === 'stopped' || writer.replicas.length === 1) return
+  if (writer.phase === 'stopped' || isAlone(writer)) return
   for (const progress of writer.replicas) {
     if (progress.state !== 'live' || progress.durableEnd >= writer.next) continue
     const isBehind =

@@ -75,14 +75,14 @@ const nodesMax = 4
 const diskOf = (nodeId: number, generation: number) => `d${nodeId}${generation}`.padStart(32, '0') as DiskId
 
 /** What nodes 1 to 4 do at their start: a node whose turn it is comes back, now and then with another disk. */
-function registration(metadata: Metadata, { pick, off }: Step): Command {
+function registration(metadata: Metadata, { pick, off }: Step) {
   const nodeId = (1 + (pick % nodesMax)) as NodeId
   const known = metadata.nodes.get(nodeId)
   const recorded = known?.incarnation ?? metadata.removedNodes.get(nodeId) ?? 0
   const isNewDisk = known === undefined || (!known.isUp && pick % 3 === 0)
   const tried = isNewDisk ? 0 : recorded - Math.abs(off)
   return {
-    do: 'registerNode',
+    do: 'registerNode' as const,
     nodeId,
     diskId: isNewDisk ? diskOf(nodeId, recorded) : known.diskId,
     confirmed: tried,
@@ -122,6 +122,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
   switch (what) {
     case 'registerNode':
       return registration(metadata, step)
+    case 'registerWithRole':
+      return { ...registration(metadata, step), do: what, role: amount % 2 === 0 ? 'broker' : 'storage' }
     case 'setNodeUp':
     case 'removeNode': {
       const nodeId = (1 + (pick % nodesMax)) as NodeId

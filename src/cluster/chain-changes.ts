@@ -31,15 +31,19 @@ import {
   type SealReason,
   type Segment,
   unsealed,
+  writesToCache,
 } from '../chain/segment.ts'
 import { withArchive, withoutArchive, withoutCopies } from './archived-segments.ts'
 import { withArrival } from './assignment.ts'
 import { type Refused, refused } from './outcome.ts'
+import type { NodeRole } from './record-tables.ts'
 
 /** A node as it is registered now. */
 export interface RegisteredNode {
   readonly diskId: DiskId
   readonly incarnation: number
+  /** Left out for `both`. */
+  readonly role?: NodeRole
 }
 
 /** What a change needs to know besides the record. */
@@ -222,7 +226,7 @@ export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incar
   const segment = unsealed(partition)
   const copy = segment?.replicas[0]
   if (segment?.state !== 'open' || segment.replicas.length !== 1) return partition
-  if (copy?.nodeId !== nodeId || copy.diskId !== diskId) return partition
+  if (copy?.nodeId !== nodeId || copy.diskId !== diskId || writesToCache(segment)) return partition
   const nextEpoch = partition.nextEpoch + 1
   const resumed: Segment = { ...segment, writer: nodeId, writerIncarnation: incarnation, writeEpoch: nextEpoch }
   const version = partition.version + 1
@@ -410,6 +414,7 @@ function whyNotSameBoot(replicas: readonly Replica[], { nodes }: ChangeContext):
     const node = nodes.get(nodeId)
     if (node?.diskId !== diskId) return refused('STALE', `node ${nodeId} is on another disk`)
     if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} has started again`)
+    if (node.role === 'broker') return refused('INVALID', `node ${nodeId} holds no replicas`)
   }
   return null
 }
@@ -418,7 +423,8 @@ function whyNotPlaced(config: ReplicationConfig, next: Placement, { nodes }: Cha
   const { replicas, writer } = next
   const copies = replicas.length
   if (new Set(replicas.map(replica => replica.nodeId)).size !== copies) return refused('INVALID', 'a node has one copy')
-  if (!replicas.some(replica => replica.nodeId === writer)) return refused('INVALID', 'the writer has a copy')
+  const misfit = whyNotRoles(next, nodes)
+  if (misfit !== null) return misfit
   if (copies > config.replicas) return refused('INVALID', `the topic wants ${config.replicas} copies`)
   if (copies < config.minInsync) return refused('INVALID', `the topic wants at least ${config.minInsync} copies`)
   if (next.ackQuorum !== ackQuorumOf(copies, config.minInsync)) return refused('INVALID', 'another quorum follows')
@@ -426,6 +432,15 @@ function whyNotPlaced(config: ReplicationConfig, next: Placement, { nodes }: Cha
   const stranger = replicas.find(({ nodeId, diskId }) => nodes.get(nodeId)?.diskId !== diskId)
   if (stranger !== undefined) return refused('STALE', `node ${stranger.nodeId} is on another disk, or gone`)
   return null
+}
+
+/** Only where some node has a single role may the writer lack a replica: below feature level 10 that is refused. */
+function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+  const writer = nodes.get(next.writer)?.role
+  const replicas = next.replicas.map(({ nodeId }) => nodes.get(nodeId)?.role)
+  if (writer === 'storage' || replicas.includes('broker')) return refused('STALE', 'a node has another role')
+  const mayCache = writer === 'broker' || replicas.includes('storage')
+  return writesToCache(next) && !mayCache ? refused('INVALID', 'the writer has a copy') : null
 }
 
 // ── copies of sealed segments

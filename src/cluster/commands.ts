@@ -41,6 +41,7 @@ import {
   diskId,
   nodeAddress,
   nodeId,
+  nodeRole,
   offset,
   placement,
   quotaEntity,
@@ -123,18 +124,16 @@ const sealed = { end: offset, bytes: int64, maxTimestamp: int64, checksum: uint3
 /** What surviving nodes hold of segments that have lost replicas. */
 const remnants = array(struct({ segment: segmentId, end: offset, bytes: int64, nodes: array(nodeId) }))
 
+/** What a node says when it starts: which incarnation it last confirmed, which it last tried, and which it wants. */
+const boot = { nodeId, diskId, confirmed: int64, attempted: int64, incarnation: int64 }
+
 /** Numbers are for ever. */
 export const commandTables = {
-  /** A node starts: it says which incarnation it last confirmed, which it last tried, and which it wants. */
   registerNode: row(
     1,
     'RegisterNode',
     {
-      nodeId,
-      diskId,
-      confirmed: int64,
-      attempted: int64,
-      incarnation: int64,
+      ...boot,
       rack: since(1, string, ''),
       addresses: since(1, array(nodeAddress), []),
       /** The life before this one ended in order. */
@@ -356,6 +355,14 @@ export const commandTables = {
     47,
     'SetNodeState',
     { nodeId, state: string, acceptsDataLoss: withDefault(bool, false), nowMs: withDefault(int64, 0) },
+    0,
+    elastic,
+  ),
+  /** `registerNode` for a node that is only a broker, or only stores. */
+  registerWithRole: row(
+    52,
+    'RegisterWithRole',
+    { ...boot, rack: string, addresses: array(nodeAddress), wasClean: bool, featureLevel: int16, role: nodeRole },
     0,
     elastic,
   ),

@@ -4,15 +4,23 @@
  */
 import type { Node } from './metadata.ts'
 
-type Known = Pick<Node, 'state'> | undefined
+type Known = Pick<Node, 'state' | 'role'> | undefined
 
 const isActive = (node: Known) => node?.state === 'active'
 
+/** Is offered to clients. */
+export const hasBrokerRole = (node: Pick<Node, 'role'> | undefined): boolean =>
+  node !== undefined && node.role !== 'storage'
+
+/** Counts towards the replication factors that the cluster can have. */
+export const hasStorageRole = (node: Pick<Node, 'role'> | undefined): boolean =>
+  node !== undefined && node.role !== 'broker'
+
 /** May become the writer of a segment, and so a leader or a coordinator for clients. */
-export const mayWrite = (node: Known): boolean => isActive(node)
+export const mayWrite = (node: Known): boolean => isActive(node) && hasBrokerRole(node)
 
 /** May be given a new replica. */
-export const mayStore = (node: Known): boolean => isActive(node)
+export const mayStore = (node: Known): boolean => isActive(node) && hasStorageRole(node)
 
 /** May be a voter of the metadata quorum. */
 export const mayVote = (node: Known): boolean => isActive(node)

@@ -408,7 +408,15 @@ describe('registerNode', () => {
     m.ok(register(0, 0, 1, { rack: 'a', addresses, wasClean: true, featureLevel: 3 }))
     const { diskId, isUp, registeredBy, ...node1 } = m.metadata.nodes.get(node(1)) ?? {}
     assert.deepEqual([diskId, isUp, registeredBy], [disk(0xd1), true, id(1)])
-    assert.deepEqual(node1, { state: 'active', incarnation: 1, rack: 'a', addresses, wasClean: true, featureLevel: 3 })
+    assert.deepEqual(node1, {
+      state: 'active',
+      role: 'both',
+      incarnation: 1,
+      rack: 'a',
+      addresses,
+      wasClean: true,
+      featureLevel: 3,
+    })
   })
 
   it('gives a node that resumes the open segments of which its disk has the only copy, under a new epoch', () => {

@@ -39,6 +39,7 @@ import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-cha
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { rollOneCopy } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import type { NodeRole } from './record-tables.ts'
 import { SecurityState } from './security-state.ts'
 import { StateChecksum } from './state-checksum.ts'
 import { assignReplicas, changeContext, configureTopic, createPartitions, createTopic } from './topic-changes.ts'
@@ -78,6 +79,8 @@ export type NodeState = 'active' | 'draining' | 'lost'
 export interface Node extends RegisteredNode {
   /** Always `active` below feature level 10. */
   readonly state: NodeState
+  /** Always `both` below feature level 10. It changes only when the node registers. */
+  readonly role?: NodeRole
   readonly diskId: DiskId
   readonly incarnation: number
   /** Its lease is not known to be over. */
@@ -278,6 +281,7 @@ export class Metadata {
   #perform(command: Command, requestId: TopicId): Outcome {
     switch (command.do) {
       case 'registerNode':
+      case 'registerWithRole':
         return registerNode(this, command, requestId)
       case 'setNodeUp':
         return setNodeUp(this, command)

@@ -1,16 +1,18 @@
 /** The commands that change the records of nodes, and the feature level, which depends on them. */
 import type { NodeId, TopicId } from '../base/ids.ts'
-import type { Partition } from '../chain/segment.ts'
+import { isReplica, type Partition } from '../chain/segment.ts'
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
 import { noDisk } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
+type Registration = CommandOf<'registerNode' | 'registerWithRole'>
+
 /**
  * A node stores what it attempts before it asks and what is confirmed afterwards. What is recorded of its disk lies between
  * the two, however it crashed; anything else is an old copy of its disk, or a second process.
  */
-export function registerNode(metadata: Metadata, command: CommandOf<'registerNode'>, requestId: TopicId): Outcome {
+export function registerNode(metadata: Metadata, command: Registration, requestId: TopicId): Outcome {
   const { nodeId, diskId, incarnation } = command
   const known = metadata.nodes.get(nodeId)
   if (known?.registeredBy === requestId) return done()
@@ -26,10 +28,14 @@ export function registerNode(metadata: Metadata, command: CommandOf<'registerNod
       `the cluster is at feature level ${metadata.featureLevel}; this program is too old for it`,
     )
   }
+  const role = command.do === 'registerWithRole' ? command.role : 'both'
+  const misfit = role === 'broker' && known?.role !== 'broker' ? whyNotBroker(metadata, command) : null
+  if (misfit !== null) return misfit
   metadata.removedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, {
     // A drain outlives restarts. A new disk under the id of a lost node is its replacement.
     state: known?.state === 'draining' ? 'draining' : 'active',
+    role,
     diskId,
     incarnation,
     isUp: true,
@@ -39,11 +45,27 @@ export function registerNode(metadata: Metadata, command: CommandOf<'registerNod
     featureLevel,
     registeredBy: requestId,
   })
-  if (command.resumes === true) metadata.resumeSegments({ nodeId, diskId, incarnation })
+  if (command.do === 'registerNode' && command.resumes === true)
+    metadata.resumeSegments({ nodeId, diskId, incarnation })
   return done()
 }
 
-function whyNotSameDisk({ nodeId, confirmed, attempted }: CommandOf<'registerNode'>, recorded: number): Refused | null {
+/** A broker holds nothing that counts: its disk may be wiped at any time. */
+function whyNotBroker({ topics }: Metadata, node: Registration): Refused | null {
+  const { nodeId } = node
+  const isNeeded = ({ chain, assignment, movedFrom }: Partition) =>
+    [...assignment, ...movedFrom].includes(nodeId) ||
+    chain.some(segment => segment.state !== 'deleting' && isReplica(segment, node))
+  const topic = [...topics.values()].find(({ isDeleting, partitions }) => !isDeleting && partitions.some(isNeeded))
+  if (topic === undefined) return null
+  const advice = `start it with its former roles, and drain it first (tidelog cluster drain ${nodeId})`
+  return refused(
+    'INVALID',
+    `node ${nodeId} has replicas of topic ${topic.name}, so it needs the storage role; ${advice}`,
+  )
+}
+
+function whyNotSameDisk({ nodeId, confirmed, attempted }: Registration, recorded: number): Refused | null {
   if (confirmed <= recorded && recorded <= attempted) return null
   return refused('STALE', `node ${nodeId} has started since this data directory was copied: it is an older copy`)
 }
@@ -54,7 +76,7 @@ function whyNotSameDisk({ nodeId, confirmed, attempted }: CommandOf<'registerNod
  */
 function whyNotNewDisk(
   metadata: Metadata,
-  { nodeId, confirmed }: CommandOf<'registerNode'>,
+  { nodeId, confirmed }: Registration,
   known: Node | undefined,
 ): Refused | null {
   if (known === undefined && !metadata.removedNodes.has(nodeId)) {

@@ -28,5 +28,6 @@ export function addLoad(loads: LoadByNode, nodeId: NodeId, writers: number, copi
 export function countPartition(loads: LoadByNode, partition: Partition | null, sign: 1 | -1): void {
   const segment = partition === null ? null : unsealed(partition)
   if (segment === null) return
-  for (const { nodeId } of segment.replicas) addLoad(loads, nodeId, nodeId === segment.writer ? sign : 0, sign)
+  for (const { nodeId } of segment.replicas) addLoad(loads, nodeId, 0, sign)
+  addLoad(loads, segment.writer, sign, 0)
 }

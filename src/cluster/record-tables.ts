@@ -27,6 +27,10 @@ export const leaderEpoch = int32 as Type<LeaderEpoch>
 const flush = string as unknown as Type<ReplicationConfig['flush']>
 export const sealReason = string as unknown as Type<SealReason>
 
+/** A broker serves clients and holds no replica; a storage node holds replicas and serves no client. */
+export type NodeRole = 'both' | 'broker' | 'storage'
+export const nodeRole = string as unknown as Type<NodeRole>
+
 export const replica = struct({ nodeId, diskId, incarnation: int64 })
 
 export const placement = struct({

@@ -48,6 +48,7 @@ import {
   leaderEpoch,
   nodeAddress,
   nodeId,
+  nodeRole,
   offset,
   quotaEntity,
   replica,
@@ -98,6 +99,7 @@ const nodeTable = struct({
   featureLevel: since(1, int16, 1),
   registeredBy: since(1, uuid),
   state: tagged(2, 1, string as unknown as Type<NodeState>, 'active'),
+  role: tagged(4, 1, nodeRole, 'both'),
 })
 
 const topicTable = struct({

@@ -82,6 +82,7 @@ function digestOfCounters(metadata: Metadata): number {
     digest = mixAll(digest, [nodeId, node.incarnation, +node.isUp, +node.wasClean, node.featureLevel])
     digest = mixText(mixText(mixText(digest, node.diskId), node.rack), node.registeredBy)
     if (node.state !== 'active') digest = mixText(digest, node.state)
+    if (node.role !== undefined && node.role !== 'both') digest = mixText(digest, node.role)
     for (const { name, host, port } of node.addresses) digest = mix(mixText(mixText(digest, name), host), port)
   }
   for (const [nodeId, incarnation] of metadata.removedNodes) digest = mix(mix(digest, nodeId), incarnation)

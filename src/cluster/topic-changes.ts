@@ -153,6 +153,8 @@ function readAssignments(
     if (new Set(nodes).size !== nodes.length) return refused('INVALID', 'a node has one copy')
     const stranger = nodes.find(nodeId => !metadata.nodes.has(nodeId))
     if (stranger !== undefined) return refused('INVALID', `there is no node ${stranger}`)
+    const broker = nodes.find(nodeId => metadata.nodes.get(nodeId)?.role === 'broker')
+    if (broker !== undefined) return refused('INVALID', `node ${broker} is only a broker, and holds no replicas`)
     found.set(partition, nodes)
   }
   return found

@@ -73,6 +73,7 @@ export class CheckpointNote implements JournalEntry {
 export function checkpointRows(log: PartitionLog): CheckpointRow[] {
   const rows: CheckpointRow[] = []
   for (const copy of log.unflushed()) {
+    if (copy.isCache) continue
     const { progress, held } = copy
     const isFirst = rows.length === 0
     if (!isFirst && held.bytes === 0 && !progress.suspect && progress.holes.length === 0) continue
@@ -95,7 +96,8 @@ export function checkpointRows(log: PartitionLog): CheckpointRow[] {
  */
 export function copyRows(log: PartitionLog): CheckpointCopy[] {
   const rows: CheckpointCopy[] = []
-  for (const { id, base, facts, durableEnd, cutsUnderWay } of log.unflushed()) {
+  for (const { id, base, facts, durableEnd, cutsUnderWay, isCache } of log.unflushed()) {
+    if (isCache) continue
     const isComplete = facts.sealedEnd !== null && facts.sealedEnd <= durableEnd && cutsUnderWay === 0
     rows.push({ segmentId: id, base, ...rowOf(isComplete ? facts : { ...facts, sealedEnd: null }) })
   }

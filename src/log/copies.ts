@@ -23,11 +23,12 @@ export interface NewCopy {
   /** -1: as its first batch will say. */
   readonly leaderEpoch: LeaderEpoch | -1
   readonly producers: readonly ProducerState[] | null
+  readonly isCache?: boolean
 }
 
 /** `write` is the core's number for it, which the log's `WriteOrder` is told when it is durable. */
 export function openCopy(log: PartitionLog, begun: NewCopy, write: number): SegmentCopy {
-  const { id, base, epoch, leaderEpoch, producers } = begun
+  const { id, base, epoch, leaderEpoch, producers, isCache = false } = begun
   const facts: CopyFacts = {
     topicId: log.topicId,
     partition: log.index,
@@ -48,6 +49,7 @@ export function openCopy(log: PartitionLog, begun: NewCopy, write: number): Segm
     bytes: 0,
     maxTimestamp: -1,
     facts,
+    isCache,
   }
   const copy = log.newCopy(record, producers === null ? null : tableOf(producers))
   log.insert(copy)
@@ -67,7 +69,7 @@ export function learnOfCopy(
     copy.producers = tableOf(producers)
     copy.trackTransactions()
     // A disk that does not state its copies says them so, before any batch.
-    if (!log.store.statesCopies && producers.length > 0)
+    if (!log.store.statesCopies && !copy.isCache && producers.length > 0)
       log.store.journal.append(new CheckpointNote(copy, producers, { allProducers: true }))
   }
   // Too late once the file has batches: the next start would take the replica for one that has noted its aborted transactions.
@@ -95,7 +97,12 @@ export function appendToCopy(
   const batch = new CachedBatch(log, copy, header, base, log.store.cache.admit(bytes))
   batch.write = write
   copy.add(batch)
-  if (!log.store.straight.take(log, copy, batch)) log.store.journal.append(batch)
+  if (copy.isCache) {
+    copy.settle(batch)
+    copy.noteReadable(batch)
+    // Nothing waits for this write, so the core need not be told.
+    log.options.writes.done(write)
+  } else if (!log.store.straight.take(log, copy, batch)) log.store.journal.append(batch)
   return batch
 }
 
@@ -140,6 +147,11 @@ export function dropCopy(
 ): void {
   const isBehindBatches = !isSettled(copy)
   log.forgetCopy(copy)
+  if (copy.isCache) {
+    log.options.writes.skip(write)
+    isDurable(() => log.removeCopy(copy))
+    return
+  }
   if (!log.store.statesCopies) {
     log.options.writes.skip(write)
     log.inheritProducers(copy, () => isDurable(() => log.removeCopy(copy)))
@@ -200,7 +212,7 @@ function note(
   isBehindBatches = false,
   isDurable = () => {},
 ): void {
-  if (!log.store.statesCopies) {
+  if (!log.store.statesCopies || copy.isCache) {
     log.options.writes.skip(write)
     isDurable()
     return

@@ -13,7 +13,7 @@ import { fromAborted } from './checkpoint.ts'
 import type { Descriptors } from './descriptors.ts'
 import { lend } from './log-cache.ts'
 import type { LogStore } from './log-store.ts'
-import { isSegmentFile, topicsFolder } from './paths.ts'
+import { cacheFolder, isSegmentFile, topicsFolder } from './paths.ts'
 import { walkFile } from './read.ts'
 import { writeSealFile } from './seal-file.ts'
 import type { SegmentCopy } from './segment-copy.ts'
@@ -134,7 +134,8 @@ export class PartitionFiles {
   async #remove(copies: readonly SegmentCopy[]): Promise<void> {
     const { io, descriptors } = this.#store
     const [logs, seals] = [copies.map(({ logPath }) => logPath), copies.map(({ sealPath }) => sealPath)]
-    await removeSegmentFiles({ disk: io.disk, descriptors }, this.#folder, logs, seals)
+    const folder = copies.every(copy => copy.isCache) ? cacheFolder : this.#folder
+    await removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals)
   }
 
   /** The file's name is durable before anything relies on what is in it. */
@@ -142,13 +143,14 @@ export class PartitionFiles {
     if (copy.hasFile) return
     await this.#removing.get(copy.logPath)
     const { disk } = this.#store.io
-    if (!this.#folderIsDurable) {
+    if (copy.isCache) await disk.makeDirectory(cacheFolder)
+    else if (!this.#folderIsDurable) {
       await disk.makeDirectory(this.#folder)
       await syncFolder(disk, topicsFolder)
       this.#folderIsDurable = true
     }
     await this.#store.descriptors.use(copy.logPath, 'create', async () => {})
-    await syncFolder(disk, this.#folder)
+    if (!copy.isCache) await syncFolder(disk, this.#folder)
     copy.hasFile = true
   }
 }
@@ -168,6 +170,11 @@ export async function removeSegmentFiles(
     // Also where nothing was left to remove: another process may have ended between its removals and this.
     await syncFolderIfThere(disk, folder)
   }
+}
+
+/** Nothing says what the cache copies of an earlier process hold. */
+export async function removeCacheFiles(disk: Disk): Promise<void> {
+  for (const name of await disk.list(cacheFolder)) if (isSegmentFile(name)) await disk.remove(`${cacheFolder}/${name}`)
 }
 
 /** Files that are not ours stay, and so does their folder. */

@@ -195,7 +195,8 @@ export class PartitionFlush {
       batch.unpin()
       this.#log.store.cache.flushed(batch)
     }
-    this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted, durable }))
+    if (copy.isCache) copy.vouchedBytes = copy.progress.flushedBytes
+    else this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted, durable }))
   }
 
   /** Brings the flushed producers up to a run; returns what the run changed. */

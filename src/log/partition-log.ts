@@ -16,7 +16,7 @@ import { copyNow, type FileNow } from './files-now.ts'
 import type { LogStore } from './log-store.ts'
 import { PartitionFiles } from './partition-files.ts'
 import { PartitionFlush } from './partition-flush.ts'
-import { folderOfPartition, segmentPath } from './paths.ts'
+import { cacheFolder, folderOfPartition, segmentPath } from './paths.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
 import { type Border, type FileRead, readFile, readSegment, type SegmentRead, type SegmentReadRequest } from './read.ts'
 import { recoverPartition } from './recovery.ts'
@@ -200,7 +200,7 @@ export class PartitionLog implements BatchOwner {
   newCopy(record: CopyRecord, producers: ProducerTable | null): SegmentCopy {
     return new SegmentCopy({
       record,
-      path: segmentPath(this.folder, record),
+      path: segmentPath(record.isCache === true ? cacheFolder : this.folder, record),
       descriptors: this.store.descriptors,
       indexIntervalBytes: this.options.indexIntervalBytes(),
       producers,
@@ -235,7 +235,12 @@ export class PartitionLog implements BatchOwner {
   inheritProducers(from: SegmentCopy, durable: () => void): void {
     const heir = this.firstUnflushed()
     const before = heir === null ? undefined : this.#copies[this.#copies.indexOf(heir) - 1]
-    if (heir?.producers == null || heir.base < from.base || (before !== undefined && before.base >= from.base)) {
+    if (
+      heir?.producers == null ||
+      heir.isCache ||
+      heir.base < from.base ||
+      (before !== undefined && before.base >= from.base)
+    ) {
       durable()
       return
     }
@@ -278,7 +283,7 @@ export class PartitionLog implements BatchOwner {
 
   /** Copies that were given up are there until the journal knows that. */
   filesNow(): FileNow[] {
-    return [...this.#copies, ...this.#leaving.keys()].flatMap(copyNow)
+    return [...this.#copies, ...this.#leaving.keys()].filter(copy => !copy.isCache).flatMap(copyNow)
   }
 
   /** Nothing of it is on this disk, but for a folder. */

@@ -2,6 +2,8 @@
 import type { SegmentId, TopicId } from '../base/ids.ts'
 
 export const topicsFolder = 'topics'
+/** The files of cache copies, of all partitions. Every start empties it. */
+export const cacheFolder = 'cache'
 
 export function folderOfPartition(topicId: TopicId, index: number): string {
   return `${topicsFolder}/${topicId}-${index}`

@@ -43,6 +43,8 @@ export interface CopyRecord {
   readonly bytes: number
   readonly maxTimestamp: number
   readonly facts: CopyFacts
+  /** See `SegmentCopy`. Left out for no. */
+  readonly isCache?: boolean
 }
 
 const none = -1 as Offset
@@ -52,6 +54,11 @@ const indexAnewIntervalBytes = 4096
 export class SegmentCopy {
   readonly id: SegmentId
   readonly base: Offset
+  /**
+   * The copy of a writer that is not a replica. The journal, the checkpoint table and backups know nothing of it. Its batches count as
+   * durable at once, so that the flusher moves the committed ones out of memory.
+   */
+  readonly isCache: boolean
   /** -1 for a copy that has no batch yet, and has not been told. */
   leaderEpoch: LeaderEpoch
   readonly createdAtMs: number
@@ -119,6 +126,7 @@ export class SegmentCopy {
     const { record, progress } = options
     this.id = record.id
     this.base = record.base
+    this.isCache = record.isCache === true
     this.end = record.end
     this.leaderEpoch = record.leaderEpoch
     this.createdAtMs = record.createdAtMs

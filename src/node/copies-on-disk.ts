@@ -18,7 +18,7 @@ import type { Metadata } from '../cluster/metadata.ts'
 import type { Disk } from '../io/disk.ts'
 import { giveUp } from '../log/copies.ts'
 import type { FoundCopy, LogStore } from '../log/log-store.ts'
-import { removePartitionFolder } from '../log/partition-files.ts'
+import { removeCacheFiles, removePartitionFolder } from '../log/partition-files.ts'
 import { folderOfPartition, isSegmentFile, segmentIdOfPath, segmentPath, topicsFolder } from '../log/paths.ts'
 import { SealFile } from '../log/seal-file.ts'
 import type { CopyRecord } from '../log/segment-copy.ts'
@@ -44,6 +44,7 @@ interface KnownPartition {
 
 /** Opens the logs of all partitions of which this disk has something. */
 export async function recoverCopies(copies: StoredCopies, found: Found): Promise<void> {
+  await removeCacheFiles(found.store.io.disk)
   const byPartition = new Map<PartitionKey, KnownPartition>()
   const noteOf = (id: PartitionId) => {
     const key = partitionKey(id)

@@ -4,6 +4,7 @@ import type { PartitionId, Placement, SealReason, Segment } from '../chain/segme
 import { type ChainOrder, segmentWriterConfig } from '../cluster/control/controller.ts'
 import { placeNext } from '../cluster/control/placement.ts'
 import type { Room } from '../cluster/control/room.ts'
+import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
 
 type PlacementOrder = Extract<ChainOrder, { readonly type: 'placement' }>
@@ -34,6 +35,7 @@ function rotatesTo(node: Placing, { topicId }: PartitionId, reason: SealReason):
   if ((own ?? node.settings.controller.segmentWriter) !== 'rotate') return null
   const able = node.others
     .filter(nodeId => node.isStaying(nodeId) && node.roomOf(nodeId) === 'lasting')
+    .filter(nodeId => mayWrite(node.metadata.nodes.get(nodeId)))
     .sort((a, b) => a - b)
   return able.find(nodeId => nodeId > node.peer.nodeId) ?? able[0] ?? null
 }

@@ -11,6 +11,7 @@ import type { SegmentStore } from '../chain/store.ts'
 import type { ControllerSettings } from '../cluster/control/controller.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
+import type { NodeRole } from '../cluster/record-tables.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Network } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
@@ -140,6 +141,8 @@ export interface NodeStart {
   readonly nodeIds: () => readonly NodeId[]
   readonly addresses: readonly NodeAddress[]
   readonly rack: string
+  /** Left out for `both`. */
+  readonly role?: NodeRole | undefined
   /** The life before this one ended in order, and the disk has all that it ever acknowledged. */
   readonly wasClean: boolean
   /** The disk is a backup of one of several nodes, and has not seen the cluster begin a new life yet. */

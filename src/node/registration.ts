@@ -9,7 +9,7 @@
  */
 import type { TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
-import { newestFeatureLevel } from '../cluster/commands.ts'
+import { type Command, elastic, newestFeatureLevel } from '../cluster/commands.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { BootIdentity, NodeStart } from './ports.ts'
 import type { Proposals } from './proposals.ts'
@@ -34,7 +34,7 @@ const askMs = 100
 export class Registration {
   readonly #node: NodeView
   readonly #proposals: Proposals
-  readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'wasClean' | 'isRestored'>
+  readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'role' | 'wasClean' | 'isRestored'>
   readonly #hooks: RegistrationHooks
   /** What the disk knew before this attempt. */
   #before: BootIdentity
@@ -46,6 +46,7 @@ export class Registration {
   /** The highest number that this node's id is known to have had, and one more. */
   #free = 0
   #refusal: string | null = null
+  #needsLevel: boolean
 
   constructor(node: NodeView, proposals: Proposals, start: NodeStart, hooks: RegistrationHooks) {
     this.#node = node
@@ -56,6 +57,7 @@ export class Registration {
     this.#before = start.isRestored === true ? { ...start.identity, confirmed: 0 } : start.identity
     this.#incarnation = Math.max(start.identity.confirmed, start.identity.attempted) + 1
     this.#request = proposals.newId()
+    this.#needsLevel = (start.role ?? 'both') !== 'both'
   }
 
   get peer(): Peer {
@@ -107,7 +109,30 @@ export class Registration {
 
   #ask(): void {
     if (this.#free > this.#incarnation && this.#before.confirmed === 0) this.#takeFreeNumber()
+    else if (this.#needsLevel) this.#raiseLevel()
     else this.#register()
+  }
+
+  /** A single role is of a feature level that the cluster may not have yet. A node that founds the cluster raises it, too. */
+  #raiseLevel(): void {
+    this.#proposals.ask({
+      id: this.#proposals.newId(),
+      command: { do: 'setFeatureLevel', level: elastic },
+      seen: -1,
+      answeredBy: 'leader',
+      timeoutMs: this.#node.settings.proposeTimeoutMs,
+      onEnd: result => {
+        if (result === 'CLOSED') return
+        if (typeof result === 'string') this.#askAgainMs = this.#node.ports.clock.monotonicMs()
+        else if (!result.ok && result.error === 'FEATURE') {
+          const advice = 'start every node with this release and without --roles first'
+          this.#giveUp(`--roles needs feature level ${elastic}, and ${result.message}; ${advice}`)
+        } else {
+          this.#needsLevel = false
+          this.#ask()
+        }
+      },
+    })
   }
 
   /** Another disk under this node's id, or a backup: the cluster knows higher numbers. */
@@ -122,14 +147,18 @@ export class Registration {
   #register(): void {
     const { nodeId, diskId, confirmed, attempted } = this.#before
     const incarnation = this.#incarnation
-    const { addresses, rack, wasClean } = this.#start
+    const { addresses, rack, wasClean, role = 'both' } = this.#start
     const boot = { nodeId, diskId, confirmed, attempted, incarnation }
-    // A segment of which this disk has the only copy has no other writer to wait for.
-    const about = { addresses: [...addresses], rack, wasClean, resumes: true, featureLevel: newestFeatureLevel }
+    const about = { addresses: [...addresses], rack, wasClean, featureLevel: newestFeatureLevel }
+    const command: Command =
+      role === 'both'
+        ? // A segment of which this disk has the only copy has no other writer to wait for.
+          { do: 'registerNode', ...boot, ...about, resumes: true }
+        : { do: 'registerWithRole', ...boot, ...about, role }
     this.#proposals.ask({
       // One request for each number: when its answer is lost, asking again gets the same one.
       id: this.#request,
-      command: { do: 'registerNode', ...boot, ...about },
+      command,
       // A node that is not registered may have nothing of the log.
       seen: -1,
       answeredBy: 'leader',

@@ -270,7 +270,7 @@ export class StoredCopies implements SegmentStore {
   }
 
   #open(write: number, record: Extract<ChainRecord, { kind: 'open' }>): void {
-    const { partition, segment: id, base, epoch, producers } = record
+    const { partition, segment: id, base, epoch, producers, isCache = false } = record
     const known = this.#copies.get(id)
     if (known !== undefined) {
       learnOfCopy(known.log, known.copy, { epoch, producers }, write)
@@ -278,7 +278,7 @@ export class StoredCopies implements SegmentStore {
     }
     const log = this.logOf(partition)
     const leaderEpoch = this.#parts.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
-    const copy = openCopy(log, { id, base, epoch, leaderEpoch, producers }, write)
+    const copy = openCopy(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
     this.#copies.set(id, { log, copy })
   }
 
@@ -309,7 +309,7 @@ export class StoredCopies implements SegmentStore {
     }
     dropCopy(log, copy, write, removeFiles => {
       const { fileDeleteDelayMs } = this.#parts.settingsOf(log.topicId)
-      removeLater(() => this.#remove(id, leaving, removeFiles), fileDeleteDelayMs)
+      removeLater(() => this.#remove(id, leaving, removeFiles), copy.isCache ? 0 : fileDeleteDelayMs)
     })
   }
 

@@ -5,6 +5,7 @@
  * - As many copies as the topic wants, or as many as there are nodes for, with a quorum of their own; none below
  *   min.insync.replicas.
  * - Of a partition that is assigned to nodes, those; others stand in for the ones that do not live.
+ * - Only a node with the broker role writes, and only one with the storage role gets a copy. The writer has a copy if it may.
  * - The writer stays as long as it can, so that its clients need not look for another; a rotation moves it to the node that
  *   writes least, or comes first in the assignment.
  * - The other copies go to as many racks as there are, and to as many machines, then to the nodes with the least to do; where all that is equal
@@ -22,6 +23,7 @@ import {
   type SealReason,
   type Segment,
 } from '../../chain/segment.ts'
+import { hasBrokerRole, mayStore, mayWrite } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
 import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
 import { type Room, roomiest } from './room.ts'
@@ -30,6 +32,8 @@ import { type Room, roomiest } from './room.ts'
 interface Candidate extends Replica, NodeLoad {
   readonly rack: string
   readonly machine: string
+  readonly mayWrite: boolean
+  readonly mayStore: boolean
   /** Has a copy of the segment before. */
   readonly isCurrent: boolean
   /** The place in the partition's assignment; behind the last for a node that is not in it. */
@@ -90,15 +94,26 @@ export function placeTopic(
 }
 
 export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement): void {
-  for (const { nodeId } of replicas) addLoad(loads, nodeId, nodeId === writer ? 1 : 0, 1)
+  for (const { nodeId } of replicas) addLoad(loads, nodeId, 0, 1)
+  addLoad(loads, writer, 1, 0)
 }
 
 function place(wish: PlacementWish, { config, assignment }: Wanted, current: Segment | null): Placement | null {
-  const candidates = ableOf(wish, config, candidatesOf(wish, assignment, current))
+  const live = candidatesOf(wish, assignment, current)
+  const candidates = ableOf(
+    wish,
+    live.filter(one => one.mayStore),
+    config.minInsync,
+  )
+  const writers = writersOf(wish, live, candidates)
   const copies = Math.min(config.replicas, candidates.length)
-  if (copies < config.minInsync || copies === 0) return null
-  const writer = chooseWriter(candidates, wish, assignment, current)
-  const chosen = [writer]
+  if (copies < config.minInsync || copies === 0 || writers.length === 0) return null
+  const writer = chooseWriter(writers, wish, assignment, current)
+  // Else the writer would take the place of an assigned node for good.
+  const isForStorageNodes = assignment.length > 0 && assignment.every(id => isStorageOnly(wish.metadata, id))
+  const isAssignedEnough = isForStorageNodes && candidates.some(({ rank }) => rank < assignment.length)
+  const mayCache = !writer.mayStore || isAssignedEnough
+  const chosen = mayCache ? [] : [writer]
   while (chosen.length < copies) chosen.push(chooseCopy(candidates, chosen))
   return {
     writer: writer.nodeId,
@@ -109,9 +124,19 @@ function place(wish: PlacementWish, { config, assignment }: Wanted, current: Seg
 }
 
 /** Who waits for a copy on a full disk waits long. */
-function ableOf({ roomOf }: PlacementView, { minInsync }: ReplicationConfig, live: Candidate[]): readonly Candidate[] {
-  return roomiest(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, minInsync))
+function ableOf({ roomOf }: PlacementView, live: Candidate[], needed: number): readonly Candidate[] {
+  return roomiest(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
 }
+
+/** A node with both roles writes only where it could have a copy too. */
+function writersOf(view: PlacementView, live: Candidate[], storing: readonly Candidate[]): readonly Candidate[] {
+  const all = live.filter(one => one.mayWrite)
+  const brokers = ableOf(view, all, 1).filter(one => !one.mayStore)
+  const able = [...storing.filter(one => one.mayWrite), ...brokers]
+  return able.length > 0 ? able : all
+}
+
+const isStorageOnly = ({ nodes }: Metadata, nodeId: NodeId) => nodes.has(nodeId) && !hasBrokerRole(nodes.get(nodeId))
 
 function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], current: Segment | null): Candidate[] {
   const { metadata, isLive, avoid, partition } = wish
@@ -124,7 +149,7 @@ function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], curren
     const isCurrent = current?.replicas.some(replica => replica.nodeId === nodeId) ?? false
     const { writers, copies } = loadOf(loads, nodeId)
     // What the partition itself weighs moves with it.
-    const own = isCurrent && current?.end === null
+    const isOpen = current?.end === null
     const at = assignment.indexOf(nodeId)
     found.push({
       nodeId,
@@ -132,8 +157,10 @@ function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], curren
       incarnation,
       rack,
       machine: machineOf(registered),
-      writers: own && current?.writer === nodeId ? writers - 1 : writers,
-      copies: own ? copies - 1 : copies,
+      mayWrite: mayWrite(registered),
+      mayStore: mayStore(registered),
+      writers: isOpen && current?.writer === nodeId ? writers - 1 : writers,
+      copies: isOpen && isCurrent ? copies - 1 : copies,
       isCurrent,
       rank: at < 0 ? assignment.length : at,
       lot: lotOf(seed, nodeId),

@@ -118,7 +118,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('writer.ts', 'if (count >= ackQuorum) best', 'if (count >= replicas.length) best'),
   ]),
   planted('close', 'does not tell replicas what is committed', 4, [
-    chain('writer.ts', '  if (writer.replicas.length > 1) chain.unpublished.add(writer.segment)\n', ''),
+    chain('writer.ts', '  if (!isAlone(writer)) chain.unpublished.add(writer.segment)\n', ''),
     chain(
       'writer.ts',
       'if (writer.commit > writer.base && from.nodeId',
