@@ -4,7 +4,7 @@
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
-import { type Chain, createChain, foundAlone, step } from '../chain/core.ts'
+import { type Chain, createChain, foundAlone, needsTicks, step } from '../chain/core.ts'
 import type {
   Acks,
   ChainCommand,
@@ -21,6 +21,7 @@ import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { CopyThrottle } from './copy-throttle.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
+import type { Ticker } from './ticker.ts'
 
 export type OnResult = (result: ProduceResult) => void
 
@@ -33,6 +34,7 @@ export interface ChainDriverOptions {
   readonly propose: (proposal: number, command: ChainCommand) => void
   readonly place: (partition: PartitionId, reason: SealReason, avoid: readonly NodeId[]) => Placement | null
   readonly onHalt: (sentence: string) => void
+  readonly ticker: Pick<Ticker, 'isResting' | 'hurry'>
 }
 
 /** What nobody waits for: an answer to it finds no callback. */
@@ -58,6 +60,11 @@ export class ChainDriver {
   /** Null until the node is registered: what it answers before would be of a boot that nobody knows. */
   get chain(): Chain | null {
     return this.#chain
+  }
+
+  get needsTicks(): boolean {
+    if (this.#chain === null || this.#throttles === null) return false
+    return needsTicks(this.#chain) || this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
   }
 
   begin(self: Peer, restored: readonly RestoredSegment[], mayHaveLost: boolean): void {
@@ -89,6 +96,8 @@ export class ChainDriver {
   feed(event: ChainEvent): void {
     if (event.type === 'message') this.#receive(event)
     else this.#feed(event)
+    const { ticker } = this.#options
+    if (ticker.isResting && this.needsTicks) ticker.hurry()
     if (event.type !== 'tick' || this.#chain === null) return
     this.#throttles?.leader.tick()
     this.#throttles?.follower.tick()
@@ -137,6 +146,7 @@ export class ChainDriver {
     }
     this.#isStepping = true
     try {
+      if (event.type !== 'tick') this.#readClock(this.#chain)
       for (let next: ChainEvent | undefined = event; next !== undefined; next = this.#events.shift()) {
         if (this.#chain !== null) this.#step(this.#chain, next)
       }
@@ -165,6 +175,18 @@ export class ChainDriver {
     const waiting = [...this.#waiting.values()]
     this.#waiting.clear()
     for (const onResult of waiting) onResult({ ok: false, error: 'NOT_LEADER_OR_FOLLOWER', isDefinite: false })
+  }
+
+  /**
+   * The core knows the time of its last tick. That is not enough to rely on a lease, which may have ended since, nor to begin a wait
+   * while ticks are far apart.
+   */
+  #readClock(chain: Chain): void {
+    if (chain.leaseUntilMs === Number.POSITIVE_INFINITY) return
+    const { clock } = this.#ports
+    const nowMs = clock.monotonicMs()
+    const hasLeaseEnded = chain.nowMs < chain.leaseUntilMs && nowMs >= chain.leaseUntilMs
+    if (hasLeaseEnded || this.#options.ticker.isResting) this.#step(chain, { type: 'tick', nowMs })
   }
 
   #step(chain: Chain, event: ChainEvent): void {

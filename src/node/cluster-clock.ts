@@ -1,6 +1,6 @@
 /**
  * The clock of a cluster member (docs/internals/decisions/0039-a-cluster-goes-by-the-time-of-its-majority.md). It measures the other nodes'
- * wall clocks once a second, and `nowMs` tells the time that most of them show (`cluster/clock-agreement.ts`). So a node with a wrong
+ * wall clocks, a few of them each second, and `nowMs` tells the time that most of them show (`cluster/clock-agreement.ts`). So a node with a wrong
  * clock stamps the same times as the others, and a timeout that began on one node ends at the right moment on another.
  */
 import type { NodeId } from '../base/ids.ts'
@@ -12,6 +12,8 @@ import type { PeerMessage } from './peer-messages.ts'
 export type ClockMessage = Extract<PeerMessage, { readonly type: 'askTime' | 'time' }>
 
 const askEveryMs = 1_000
+/** In turns. A measurement stays true until a clock is set, and that node then measures all others at once. */
+const askedMax = 4
 /** A measurement is wrong by half of its round trip at most. */
 const roundTripMsMax = 2_000
 /** A smaller difference is noise of the measurement: it is not corrected, and does not mean that a clock was set. */
@@ -47,6 +49,7 @@ export interface SkewedNode {
 interface Connected {
   readonly isOldRelease: boolean
   reading: ClockReading | null
+  askedMs: number
 }
 
 export class ClusterClock implements Clock {
@@ -102,7 +105,7 @@ export class ClusterClock implements Clock {
 
   /** The request goes out before anything else, so a node knows another clock by the time it is registered. */
   gainPeer(nodeId: NodeId, version: number): void {
-    const peer = { isOldRelease: version < 1, reading: null }
+    const peer = { isOldRelease: version < 1, reading: null, askedMs: 0 }
     this.#connected.set(nodeId, peer)
     this.#ask(nodeId, peer)
     if (this.#timer === null) this.#askAllIn(askEveryMs)
@@ -152,13 +155,17 @@ export class ClusterClock implements Clock {
     this.#timer = this.#clock.setTimer(delayMs, () => {
       this.#timer = null
       this.#tellSkew()
-      for (const [nodeId, peer] of this.#connected) this.#ask(nodeId, peer)
+      const longestAgoFirst = [...this.#connected].sort(([, a], [, b]) => a.askedMs - b.askedMs)
+      for (const [place, [nodeId, peer]] of longestAgoFirst.entries()) {
+        if (place < askedMax || peer.isOldRelease || peer.reading?.isExact !== true) this.#ask(nodeId, peer)
+      }
       if (this.#connected.size > 0) this.#askAllIn(askEveryMs)
     })
   }
 
   #ask(nodeId: NodeId, peer: Connected): void {
     const sentAtMs = this.#clock.monotonicMs()
+    peer.askedMs = sentAtMs
     if (!peer.isOldRelease) {
       this.#parts.network.send(nodeId, 'control', { type: 'askTime', sentAtMs })
       return

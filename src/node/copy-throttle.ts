@@ -72,6 +72,10 @@ export class CopyThrottle {
     this.#allowanceBytes -= batches.reduce((sum, batch) => sum + batch.bytes, 0)
   }
 
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
   tick(): void {
     if (this.#waiting.size === 0 && this.#reserved.size === 0) return
     const expiredMs = this.#parts.clock.monotonicMs() - this.#parts.resendMs

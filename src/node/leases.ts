@@ -25,7 +25,11 @@ import type { NodeView } from './view.ts'
 type Renewal = Omit<Extract<PeerMessage, { readonly type: 'renew' }>, 'type'>
 type Grant = Omit<Extract<PeerMessage, { readonly type: 'granted' }>, 'type'>
 
+const learnerFactor = 2.5
+const earlyShare = 0.75
+
 export interface LeasePorts {
+  readonly isVoter: () => boolean
   readonly onLease: (untilMs: number) => void
   /** Said again with each grant. */
   readonly onFull: (nodes: readonly NodeId[]) => void
@@ -64,8 +68,21 @@ export class Leases {
   }
 
   tick(nowMs: number): void {
-    this.#hold({ type: 'tick', nowMs })
+    this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) })
     if (this.#node.isLeader) this.#grant({ type: 'tick', nowMs })
+  }
+
+  /** A renewal that is nearly due leaves together with the response to a heartbeat, which saves the leader a wake-up. */
+  heartbeat(): void {
+    const nowMs = this.#nowMs
+    this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) * earlyShare })
+  }
+
+  /** Learners may be many, and renew less often while most of their lease is left. */
+  #renewMs(nowMs: number): number {
+    const { renewMs, sessionMs } = this.#node.settings.liveness
+    const isSafe = this.#holder.untilMs - nowMs > (2 * sessionMs) / 3
+    return isSafe && !this.#ports.isVoter() ? learnerFactor * renewMs : renewMs
   }
 
   applied(index: number): void {

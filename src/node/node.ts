@@ -20,7 +20,7 @@ import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
 import { encodeMetadata } from '../cluster/snapshot.ts'
 import type { Snapshot } from '../raft/events.ts'
-import type { Membership } from '../raft/membership.ts'
+import { isVoter, type Membership } from '../raft/membership.ts'
 import type { RaftEntry } from '../raft/storage.ts'
 import { peerVersions } from '../wire/kinds.ts'
 import { AppliedMetadata } from './applied-metadata.ts'
@@ -39,7 +39,7 @@ import { RaftDriver } from './raft-driver.ts'
 import { Registration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
 import { livesInStore, StoredMetadata } from './stored-metadata.ts'
-import { Ticker } from './ticker.ts'
+import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 
 export class Node implements NodeView {
@@ -62,7 +62,6 @@ export class Node implements NodeView {
   #stopping: Promise<void> | null = null
   #wasLeader = false
   #knownLeader: NodeId | null = null
-  #raftTickMs = Number.NEGATIVE_INFINITY
   #isOver = false
   /** Restored from a backup: the controller opens no segment until ids and epochs are those of a new life. */
   awaitsNewLife: boolean
@@ -74,9 +73,9 @@ export class Node implements NodeView {
     this.settings = settings
     this.#start = start
     this.awaitsNewLife = start.isRestored === true
-    this.#ticker = new Ticker(ports.clock, settings.tickMs, {
-      tick: () => this.#enter(() => this.#tick()),
-      isBusy: () => this.#isBusy,
+    this.#ticker = new Ticker(ports.clock, settings, {
+      tick: (nowMs, isRaftDue) => this.#enter(() => this.#tick(nowMs, isRaftDue)),
+      pace: () => this.#pace,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
     const { electionTicks } = settings.raft
@@ -110,6 +109,7 @@ export class Node implements NodeView {
     this.#reads = new CatchUp(this, this.#raft)
     this.#chain = new ChainDriver({
       settings: settings.chain,
+      ticker: this.#ticker,
       ports,
       metadata: () => this.metadata,
       propose: (proposal, command) => {
@@ -132,6 +132,7 @@ export class Node implements NodeView {
     // By itself a node has nobody else's word for it: what its disk has lost may have been the topic.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
     this.#leases = new Leases(this, this.#proposals, {
+      isVoter: () => isVoter(this.#raft.membership, this.peer),
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
       onFull: nodes => this.#chain.feed({ type: 'full', nodes }),
     })
@@ -290,6 +291,7 @@ export class Node implements NodeView {
       this.#raft.feed({ type: 'unreachable', nodeId })
       this.#chain.feed({ type: 'peerDown', nodeId })
       this.#leases.peerDown(nodeId)
+      this.#ticker.stir()
     })
   }
 
@@ -453,6 +455,7 @@ export class Node implements NodeView {
       case 'raft':
         this.#peers.heard(from.nodeId, this.ports.clock.nowMs())
         this.#raft.receive(message.message)
+        if (message.message.type === 'heartbeat' && this.#ticker.isResting) this.#leases.heartbeat()
         break
       case 'chain':
         this.#chain.feed({ type: 'message', from, message: message.message })
@@ -502,12 +505,8 @@ export class Node implements NodeView {
 
   // ── time
 
-  #tick(): void {
-    const nowMs = this.ports.clock.monotonicMs()
-    if (nowMs >= this.#raftTickMs && !this.#raft.isAlone) {
-      this.#raftTickMs = nowMs + this.settings.raftTickMs
-      this.#raft.tick()
-    }
+  #tick(nowMs: number, isRaftDue: boolean): void {
+    if (isRaftDue && !this.#raft.isAlone) this.#raft.tick()
     this.#leases.tick(nowMs)
     if (!this.awaitsNewLife) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)
@@ -516,9 +515,11 @@ export class Node implements NodeView {
     this.#reads.tick(nowMs)
   }
 
-  get #isBusy(): boolean {
+  get #pace(): Pace {
     const isWaiting = !this.#proposals.isEmpty || !this.#reads.isEmpty || !this.isRegistered
-    return isWaiting || this.others.length > 0 || !this.#raft.isAlone
+    if (isWaiting) return 'busy'
+    if (this.#raft.isAlone && this.others.length === 0) return 'asleep'
+    return this.#chain.needsTicks ? 'busy' : 'resting'
   }
 
   // ── the metadata

@@ -19,6 +19,7 @@ export const nodeSettings: NodeSettings = {
   raft: {
     electionTicks: 10,
     heartbeatTicks: 1,
+    sparesLearners: true,
     inflightMessagesMax: 64,
     inflightBytesMax: mib,
     appendBytesMax: mib,

@@ -42,6 +42,8 @@ export interface RaftSettings {
   readonly electionTicks: number
   /** Between two heartbeats of a leader; well below `electionTicks`. */
   readonly heartbeatTicks: number
+  /** A learner that has all entries gets only two heartbeats in `electionTicks`. */
+  readonly sparesLearners?: boolean
   /** Appends under way to one follower, by number and by bytes; at the bound the follower waits for an ack. */
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number

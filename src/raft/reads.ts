@@ -5,9 +5,9 @@
  */
 import type { LogIndex } from '../base/ids.ts'
 import { newestChecksum } from './divergence.ts'
-import type { Token } from './events.ts'
-import { termAt } from './log.ts'
-import { reachedByMajority } from './membership.ts'
+import type { RaftSettings, Token } from './events.ts'
+import { lastIndex, termAt } from './log.ts'
+import { isVoter, reachedByMajority } from './membership.ts'
 import { membershipOf, type Raft } from './state.ts'
 import { refuseRead, send, type Turn } from './turn.ts'
 
@@ -49,12 +49,19 @@ export function startRound(turn: Turn): void {
   leading.round++
   leading.heartbeatElapsed = 0
   const applied = newestChecksum(raft)
+  const isForAll = leading.round % learnerRounds(raft.settings) === 0
   for (const { member: to, match } of leading.followers.values()) {
+    if (!isForAll && match === lastIndex(raft.log) && !isVoter(membershipOf(raft), to)) continue
     // No more than the follower has acknowledged: behind that its log may be another's.
     const commit = Math.min(raft.commit, match) as LogIndex
     send(turn, { type: 'heartbeat', from: self, to, term, commit, round: leading.round, applied })
   }
   confirmRounds(turn)
+}
+
+/** No quorum waits for a learner. It only has to go on knowing who leads, also if a heartbeat is late. */
+function learnerRounds({ sparesLearners, electionTicks, heartbeatTicks }: RaftSettings): number {
+  return sparesLearners === true ? Math.max(1, Math.floor(electionTicks / (2 * heartbeatTicks))) : 1
 }
 
 /** Answers what a quorum has confirmed, and begins a round for what came meanwhile. */

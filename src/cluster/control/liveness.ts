@@ -57,7 +57,8 @@ interface Grant {
 const waitingGrantsMax = 16
 
 export type HolderEvent =
-  | { readonly type: 'tick'; readonly nowMs: number }
+  /** `renewMs`: in place of that of the settings. */
+  | { readonly type: 'tick'; readonly nowMs: number; readonly renewMs?: number }
   /** The leader granted the renewal that was sent then. */
   | ({ readonly type: 'granted' } & Grant)
   /** This node has applied the metadata's log up to there, and acted on it. */
@@ -74,7 +75,7 @@ export function createHolder(settings: LivenessSettings): Holder {
 export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
   switch (event.type) {
     case 'tick':
-      return renew(holder, event.nowMs)
+      return renew(holder, event.nowMs, event.renewMs ?? holder.settings.renewMs)
     case 'granted':
       return granted(holder, event)
     case 'applied':
@@ -82,10 +83,10 @@ export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
   }
 }
 
-function renew(holder: Holder, nowMs: number): HolderEffect[] {
-  const { sentMs, settings } = holder
+function renew(holder: Holder, nowMs: number, renewMs: number): HolderEffect[] {
+  const { sentMs } = holder
   const hasJumpedBack = sentMs !== null && nowMs < sentMs
-  if (sentMs !== null && !hasJumpedBack && nowMs - sentMs < settings.renewMs) return []
+  if (sentMs !== null && !hasJumpedBack && nowMs - sentMs < renewMs) return []
   holder.sentMs = nowMs
   if (!hasJumpedBack) return [{ do: 'renew', sentAtMs: nowMs }]
   // A clock that goes back would make the lease longer than was granted.

@@ -64,6 +64,7 @@ function drawRaft(prng: Prng): RaftSettings {
   return {
     electionTicks: prng.pick([6, 10, 20]),
     heartbeatTicks: prng.pick([1, 2]),
+    sparesLearners: true,
     inflightMessagesMax: prng.pick([1, 4, 64]),
     inflightBytesMax: prng.pick([500, 10_000, 1_000_000]),
     appendBytesMax: prng.pick([200, 2000, 100_000]),

@@ -423,7 +423,7 @@ export class Witness {
     if (segment !== null && (held === undefined || held.end < end)) {
       this.report('told before durable', `${key}: node ${host.nodeId} acknowledges ${end}; its disk has ${held?.end}`)
     }
-    if (chain.nowMs >= chain.leaseUntilMs) {
+    if (host.clock.monotonicMs >= chain.leaseUntilMs) {
       this.report('lease ignored', `${key}: node ${host.nodeId} vouches for ${end} alone, and has no lease`)
     }
   }
