@@ -103,6 +103,7 @@ import { outcomesHandler } from './internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from './internal/upload-orders.ts'
 import { FetchSessions } from './records/fetch-sessions.ts'
 import { FetchWaits } from './records/fetch-waits.ts'
+import { ReadReferrals } from './records/nearest-replica.ts'
 import { ProduceOrders } from './records/produce-order.ts'
 import { RecordTimes } from './records/record-times.ts'
 import { TransactionalAppends } from './records/transactional-appends.ts'
@@ -284,6 +285,7 @@ export class Broker implements AsyncDisposable {
       fetchSessions: new FetchSessions(clock, random, configs.settings.fetchSessionsMax),
       produceOrders: new ProduceOrders(clock),
       fetchWaits,
+      readReferrals: new ReadReferrals(clock),
       topicMaker: new TopicMaker(storage, configs),
       groups,
       transactions,

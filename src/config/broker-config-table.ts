@@ -34,7 +34,19 @@ const otherConfigs = [
     default: 'true',
     doc: 'Whether leaders move back to their preferred nodes.',
   },
-  { name: 'broker.rack', type: 'string', default: null, doc: 'The rack of this node, as reported to clients.' },
+  {
+    name: 'broker.rack',
+    type: 'string',
+    default: null,
+    doc: 'The rack of this node. Replicas are spread over racks, and consumers with client.rack read from their own.',
+  },
+  {
+    name: 'replica.selector.class',
+    type: 'string',
+    default: 'org.apache.kafka.common.replica.RackAwareReplicaSelector',
+    oneOf: ['org.apache.kafka.common.replica.RackAwareReplicaSelector', 'leader'],
+    doc: 'Which replica serves a consumer with client.rack: one in its rack, or always the leader.',
+  },
   {
     name: 'connections.max.idle.ms',
     type: 'long',

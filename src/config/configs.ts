@@ -32,6 +32,8 @@ export interface BrokerSettings {
   readonly deleteTopics: boolean
   /** null when no rack was set. */
   readonly rack: string | null
+  /** Whether a leader sends consumers to a follower in their rack. */
+  readonly followersServe: boolean
   readonly requestBytesMax: number
   /** -1 for never. */
   readonly connectionIdleMsMax: number
@@ -324,6 +326,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       replicationFactorDefault: number('default.replication.factor'),
       deleteTopics: flag('delete.topic.enable'),
       rack: given.get('broker.rack') || null,
+      followersServe: given.get('replica.selector.class') !== 'leader',
       requestBytesMax: number('socket.request.max.bytes'),
       connectionIdleMsMax: number('connections.max.idle.ms'),
       sessionMsMax: number('connections.max.reauth.ms'),

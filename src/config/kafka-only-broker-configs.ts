@@ -82,7 +82,7 @@ const refused: Readonly<Record<string, string>> = {
   'all listeners start together': 'early.start.listeners',
   'these limits are not supported yet': 'max.connections.per.ip.overrides',
   'Java classes cannot be loaded': `alter.config.policy.class.name client.quota.callback.class config.providers
-    create.topic.policy.class.name kafka.metrics.reporters metric.reporters principal.builder.class replica.selector.class`,
+    create.topic.policy.class.name kafka.metrics.reporters metric.reporters principal.builder.class`,
   "tidelog's authentication does not use it": `delegation.token.expiry.check.interval.ms
     delegation.token.expiry.time.ms delegation.token.max.lifetime.ms delegation.token.secret.key
     sasl.client.callback.handler.class sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin

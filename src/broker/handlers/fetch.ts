@@ -3,7 +3,7 @@
  * whole. When there are fewer than `minBytes` the answer waits for more, at most `maxWaitMs`; an error is told at once.
  *
  * 4+ isolation level: who reads what is committed gets records up to the last stable offset, and is told which of them were aborted. 7+ sessions. 9+ leader
- * epochs. 12+ last fetched epoch, which only followers send. 13+ topic ids. 16+ says who leads instead. Followers do not fetch on
+ * epochs. 11+ the consumer's rack (`nearest-replica.ts`). 12+ last fetched epoch, which only followers send. 13+ topic ids. 16+ says who leads instead. Followers do not fetch on
  * a client's connection: they would move the high watermark.
  */
 import { offset } from '../../base/ids.ts'
@@ -31,6 +31,7 @@ import {
   partitionsByKey,
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
+import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '../records/nearest-replica.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -152,10 +153,16 @@ async function find(
   context: RequestContext,
 ): Promise<readonly Found[]> {
   let wanted = wantedOf(partitions, request, context)
-  if (wanted.some(isUnknown)) {
+  if (wanted.some(needsNewerMetadata)) {
     await context.parts.storage.catchUp()
     wanted = wantedOf(partitions, request, context)
   }
+  const { rackId } = request
+  const { readReferrals } = context.parts
+  const checked = (found: readonly Found[]) =>
+    rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context))
+  wanted = readReferrals.refer(wanted, rackId, context)
+  if (rackId !== '') await whenStableKnown(wanted)
   const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
   const { signal, answerMemory } = context.connection
@@ -168,14 +175,18 @@ async function find(
   // What the object store is late with was waited for: the next fetch finds it. What stays in a file may end before all that is there.
   const isEnough =
     bytesMissing <= 0 ||
+    wanted.some(({ referral }) => referral !== undefined) ||
     found.some(({ error, isLate, records }) => error !== 'NONE' || isLate === true || records instanceof RecordsInFile)
-  if (isEnough || waitMs === 0 || wanted.length === 0) return found
+  if (isEnough || waitMs === 0 || wanted.length === 0) return checked(found)
   // What is not enough yet is read again later: a fetch that waits keeps no records alive.
   if (bytes > 0) found = found.map(withoutRecords)
   const changed = await context.parts.fetchWaits.until({ wanted, found, bytesMissing, waitMs, signal })
-  if (signal.aborted || changed.size + bytes === 0) return found
+  if (signal.aborted || changed.size + bytes === 0) return checked(found)
   if (!wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
-  return readInOrder(wanted, bytesMax, changed, answerMemory)
+  // At the end of a busy log, a follower may never have caught up at the moment at which a fetch arrives.
+  wanted = readReferrals.refer(wanted, rackId, context)
+  if (rackId !== '') await whenStableKnown(wanted)
+  return checked(await readInOrder(wanted, bytesMax, changed, answerMemory))
 }
 
 /**
@@ -200,10 +211,10 @@ async function confirmed(
   )
   if (!inDoubt.includes(true)) return found
   const isConfirmed = await storage.catchUp()
-  return wantedOf(partitions, request, context).map(({ partition, error, from }, place) => {
+  return wantedOf(partitions, request, context).map(({ partition, error, from, referral }, place) => {
     const result = found[place]!
     if (!inDoubt[place]) return result
-    if (partition === null) return nothingFound(error)
+    if (partition === null) return referral ?? nothingFound(error)
     if (!isConfirmed) return nothingFound('NOT_LEADER_OR_FOLLOWER')
     // Another node may have led in between, and the log reaches the offset by now.
     const isInRange = from >= partition.logStartOffset && from <= partition.highWatermark
@@ -211,7 +222,9 @@ async function confirmed(
   })
 }
 
-function isUnknown({ error }: Wanted): boolean {
+/** A follower that is asked beyond its log may not have heard of a roll yet. */
+function needsNewerMetadata({ error, partition, from, isFollowed }: Wanted): boolean {
+  if (partition !== null) return isFollowed && from > partition.logEndOffset
   return error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'UNKNOWN_TOPIC_ID'
 }
 
@@ -220,6 +233,7 @@ function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, 
   const isFollower = request.replicaId >= 0 || request.replicaState.replicaId >= 0
   const isUnseen = context.connection.takesFiles === true
   const how = { isCommitted: request.isolationLevel === readCommitted, isUnseen }
+  const isNear = isOwnRack(request.rackId, context)
   const wanted: Wanted[] = []
   let topic: Topic | KafkaErrorName = accessRules.fetch.refusal
   let last: FetchPartition | null = null
@@ -230,7 +244,11 @@ function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, 
     last = want
     const partition = findPartition(context, topic, want.partition, want.currentLeaderEpoch)
     const from = offset(want.fetchOffset)
-    if (typeof partition === 'string') wanted.push(notWanted(partition, from))
+    if (typeof partition === 'string' && typeof topic !== 'string' && isNear) {
+      const followed = followedPartition(context, topic, want, partition)
+      if ('error' in followed) wanted.push({ ...notWanted(followed.error, from), referral: followed })
+      else wanted.push(wantedFrom(followed, from, Math.max(want.bytesMax, 0), { ...how, isFollowed: true }))
+    } else if (typeof partition === 'string') wanted.push(notWanted(partition, from))
     else if (!partition.isReady) wanted.push(notWanted('OFFSET_NOT_AVAILABLE', from))
     else wanted.push(wantedFrom(partition, from, Math.max(want.bytesMax, 0), how))
   }
@@ -250,7 +268,8 @@ function newsOf({ partitions, full }: Plan, session: FetchSession, found: readon
     partition.toldHighWatermark = error === 'NONE' ? highWatermark : -1
     partition.toldLogStart = error === 'NONE' ? logStartOffset : -1
     if (records.length > 0) moveToEnd(session, partition)
-    return full || moved || error !== 'NONE' || records.length > 0 ? result : null
+    const isNews = moved || error !== 'NONE' || records.length > 0 || result.readReplica !== undefined
+    return full || isNews ? result : null
   })
 }
 
@@ -298,6 +317,7 @@ function answer(partitionIndex: number, result: Found, isolationLevel: number): 
     lastStableOffset,
     logStartOffset,
     abortedTransactions: isolationLevel === readCommitted ? [...aborted] : null,
+    preferredReadReplica: result.readReplica ?? -1,
     // Empty, never null: some clients take null records for a broken answer.
     records,
   }

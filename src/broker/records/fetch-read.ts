@@ -22,21 +22,27 @@ export interface Wanted {
   /** Who led the partition when it was found here; what is true under another leader is asked of that one. */
   readonly leader: NodeId
   readonly leaderEpoch: LeaderEpoch
+  /** This node serves it as a follower. */
+  readonly isFollowed: boolean
+  /** The response, where the consumer is sent to another node. */
+  readonly referral?: Found
 }
 
-/** Whether the partition is still led as it was when it was found. */
-export function isLedAsFound({ partition, leader, leaderEpoch }: Wanted): boolean {
-  return partition === null || (partition.leaderEpoch === leaderEpoch && partition.leader === leader)
+/** Whether the partition is still led, and followed here, as it was when it was found. */
+export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: Wanted): boolean {
+  if (partition === null) return true
+  if (isFollowed && partition.isReadReplica !== true) return false
+  return partition.leaderEpoch === leaderEpoch && partition.leader === leader
 }
 
 export function wantedFrom(
   partition: PartitionStore,
   from: Offset,
   bytesMax: number,
-  { isCommitted = false, isUnseen = false } = {},
+  { isCommitted = false, isUnseen = false, isFollowed = false } = {},
 ): Wanted {
   const { leader, leaderEpoch } = partition
-  return { partition, error: 'NONE', from, bytesMax, isCommitted, isUnseen, leader, leaderEpoch }
+  return { partition, error: 'NONE', from, bytesMax, isCommitted, isUnseen, leader, leaderEpoch, isFollowed }
 }
 
 export function notWanted(error: KafkaErrorName, from: Offset): Wanted {
@@ -49,6 +55,7 @@ export function notWanted(error: KafkaErrorName, from: Offset): Wanted {
     isUnseen: false,
     leader: -1 as NodeId,
     leaderEpoch: -1 as LeaderEpoch,
+    isFollowed: false,
   }
 }
 
@@ -73,6 +80,8 @@ export interface Found {
   /** -1 where it is not known. */
   readonly lastStableOffset: number
   readonly logStartOffset: number
+  /** The node that the consumer should fetch from instead. */
+  readonly readReplica?: NodeId
   /** See `ReadOutcome`. */
   readonly isLate?: boolean
   /** Gives the records back, see `ReadOutcome`. */
@@ -275,11 +284,13 @@ export function nothingFound(error: KafkaErrorName): Found {
 /** Most partitions of most fetches have nothing new, which costs no more than a comparison. */
 function withoutReading(want: Wanted, left: number, first: boolean, changed: boolean): Found | null {
   const { partition } = want
-  if (partition === null) return nothingFound(want.error)
+  if (partition === null) return want.referral ?? nothingFound(want.error)
   const { highWatermark, lastStableOffset, logStartOffset } = partition
   // It leads, and others are yet to tell which transactions are open.
   if (want.isCommitted && lastStableOffset === null) return nothingFound('OFFSET_NOT_AVAILABLE')
-  const upToDate = want.from === readableEnd(partition, want) && !changed
+  // A follower hears of a commit a moment after the leader's consumers do.
+  const isAhead = want.isFollowed && want.from > highWatermark
+  const upToDate = isAhead || (want.from === readableEnd(partition, want) && !changed)
   return upToDate || (left === 0 && !first)
     ? { error: 'NONE', records: emptyRope, highWatermark, lastStableOffset: lastStableOffset ?? -1, logStartOffset }
     : null

@@ -141,6 +141,7 @@ class FetchWait {
   async #isEnough(watch: Watch): Promise<boolean> {
     const { partition } = watch
     if (!isLedAsFound(watch.wanted)) return true
+    if (watch.wanted.isFollowed && watch.countedTo > partition.highWatermark) return false
     if (this.#bytesMissing <= 1 && readableEnd(partition, watch.wanted) > watch.countedTo) return true
     // Read at least once: that the partition is gone, or its start has moved, shows there.
     do {

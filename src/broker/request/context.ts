@@ -16,6 +16,7 @@ import type { ClientQuotas } from '../access/client-quotas.ts'
 import type { AnswerMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
+import type { ReadReferrals } from '../records/nearest-replica.ts'
 import type { ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
 import type { TopicMaker } from './topic-creation.ts'
@@ -70,6 +71,7 @@ export interface BrokerParts {
   readonly produceOrders: ProduceOrders
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: FetchWaits
+  readonly readReferrals: ReadReferrals
   readonly topicMaker: TopicMaker
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator

@@ -35,7 +35,13 @@ export interface ClusterProblem {
 /** Worth an operator's attention, and no reason to wait. */
 export interface ClusterNote {
   /** For programs; never changes its meaning. */
-  readonly code: 'CLOCK_SKEW' | 'ONE_REPLICA' | 'MIN_INSYNC_ONE' | 'REASSIGNING' | 'STORE_FAILING'
+  readonly code:
+    | 'CLOCK_SKEW'
+    | 'ONE_REPLICA'
+    | 'MIN_INSYNC_ONE'
+    | 'QUORUM_IN_ONE_RACK'
+    | 'REASSIGNING'
+    | 'STORE_FAILING'
   readonly message: string
 }
 

@@ -11,12 +11,13 @@ export function placeOf(segment: Segment): SegmentPlace {
   return segment.replicas.length === 0 ? 'store' : 'both'
 }
 
-/** Nodes that may have batches of the segment, those with a complete replica first. A corrupt replica still has the rest. */
+/** Nodes that may have batches of the segment, those with a complete replica first, then those of this node's rack. A corrupt replica still has the rest. */
 export function otherReplicas(node: Node, { replicas, complete }: Segment): NodeId[] {
   const { nodes } = node.metadata
   const isComplete = (nodeId: NodeId) => complete?.includes(nodeId) ?? true
+  const isNear = (nodeId: NodeId) => nodes.get(nodeId)?.rack === nodes.get(node.peer.nodeId)?.rack
   return replicas
     .filter(({ nodeId, diskId }) => nodeId !== node.peer.nodeId && nodes.get(nodeId)?.diskId === diskId)
     .map(({ nodeId }) => nodeId)
-    .sort((a, b) => +isComplete(b) - +isComplete(a))
+    .sort((a, b) => +isComplete(b) - +isComplete(a) || +isNear(b) - +isNear(a))
 }

@@ -3,7 +3,7 @@
  * of journals, segments or Raft; the engine (`engine/engine.ts`) knows nothing of requests.
  *
  * Every node tells the same of nodes, topics and leaders, each as far as its metadata has come. A partition's log is asked
- * of its leader alone: what others tell of its offsets may be old.
+ * of its leader, and by consumers of a read replica: what others tell of its offsets may be old.
  */
 import type { Backups } from '../../backup/backups.ts'
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
@@ -278,6 +278,12 @@ export interface PartitionStore {
   readonly isReady: boolean
   /** No other node can have taken it over, even if this node has no lease: it is standalone, or leads with the only replica. */
   readonly isIrreplaceable: boolean
+  /** This node is a follower that may serve consumers. Left out where there are no followers. */
+  readonly isReadReplica?: boolean
+  /** On a follower whose last stable offset is null: tries to find it out. */
+  learnStableOffset?(): Promise<void>
+  /** On the leader: the followers that may serve a consumer at this offset. */
+  readReplicas?(from: Offset): readonly NodeId[]
   readonly logStartOffset: Offset
   /** Everything below is acknowledged durable and may be read. */
   readonly highWatermark: Offset

@@ -6,6 +6,7 @@
  */
 import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
+import { ackQuorumOf } from '../../chain/segment.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
 import { type Members, minInsyncOf, unmetMinInsync } from '../../config/min-insync.ts'
 import {
@@ -178,6 +179,9 @@ class Survey {
   /** Names of topics. */
   readonly #withOneReplica = new Set<string>()
   readonly #withMinInsyncOne = new Set<string>()
+  readonly #withQuorumInOneRack = new Set<string>()
+  /** Empty unless the cluster has several racks. */
+  readonly #racks: ReadonlyMap<NodeId, string | null>
 
   /** By `topic-partition`. */
   readonly #corrupt: ReadonlyMap<string, readonly CorruptSegment[]>
@@ -187,6 +191,8 @@ class Survey {
   constructor(nodes: readonly ClusterNode[], affectedMax: number, corrupt: readonly CorruptSegment[]) {
     this.#corrupt = Map.groupBy(corrupt, ({ topic, partition }) => `${topic}-${partition}`)
     this.#nodes = nodes
+    const hasRacks = new Set(nodes.flatMap(({ rack }) => rack ?? [])).size > 1
+    this.#racks = new Map(hasRacks ? nodes.map(({ nodeId, rack }) => [nodeId, rack]) : [])
     this.#affectedMax = affectedMax
     this.counts = new Map(nodes.map(({ nodeId }) => [nodeId, { leads: 0, copies: 0, behind: 0, behindBytes: 0 }]))
     this.#down = new Set(nodes.filter(({ isUp }) => !isUp).map(({ nodeId }) => nodeId))
@@ -201,7 +207,15 @@ class Survey {
       if (wanted === 1 && this.#nodes.length > 1) this.#withOneReplica.add(topic.name)
       const isOne = topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1
       if (isOne && wanted >= 3) this.#withMinInsyncOne.add(topic.name)
+      if (this.#hasQuorumInOneRack(topic, partition)) this.#withQuorumInOneRack.add(topic.name)
     }
+  }
+
+  #hasQuorumInOneRack({ settings }: Topic, { redundancy: { wanted, acknowledging } }: PartitionStore): boolean {
+    if (this.#racks.size === 0) return false
+    const quorum = ackQuorumOf(acknowledging.length, minInsyncOf(settings, wanted, this.#nodes.length))
+    const racks = acknowledging.flatMap(nodeId => this.#racks.get(nodeId) ?? [])
+    return quorum > 1 && racks.some(rack => racks.filter(other => other === rack).length >= quorum)
   }
 
   #addPartition({ name, settings }: Topic, partition: PartitionStore, wanted: number): void {
@@ -312,6 +326,12 @@ class Survey {
     }
     say('ONE_REPLICA', this.#withOneReplica, 'one replica', 'the loss of a disk loses records')
     say('MIN_INSYNC_ONE', this.#withMinInsyncOne, 'min.insync.replicas=1', 'one disk alone may acknowledge acks=all')
+    say(
+      'QUORUM_IN_ONE_RACK',
+      this.#withQuorumInOneRack,
+      'an acknowledgement quorum within one rack',
+      'the loss of that rack may lose the newest records',
+    )
     const { partitions, bytes } = this.#moving
     const are = partitions === 1 ? '1 partition is' : `${partitions} partitions are`
     if (partitions > 0) notes.push({ code: 'REASSIGNING', message: `${are} being reassigned${toCopyText(bytes)}` })

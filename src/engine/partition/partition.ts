@@ -31,6 +31,7 @@ import { PartitionAppends } from './appends.ts'
 import { activeProducersOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
 import { endOfEpoch, epochOf } from './leader-epochs.ts'
 import { PartitionLookUps } from './lookups.ts'
+import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
 import { PartitionRetention, type Retained } from './retention.ts'
 import { PartitionRolls } from './rolls.ts'
@@ -135,6 +136,18 @@ export class Partition implements PartitionStore {
   get isIrreplaceable(): boolean {
     const { isAlone, chain } = this.#state.node
     return isAlone || (chain !== null && isIrreplaceable(chain, this.#state.id))
+  }
+
+  get isReadReplica(): boolean {
+    return isReadReplica(this.#state)
+  }
+
+  learnStableOffset(): Promise<void> {
+    return this.#transactions.learnStableEnd()
+  }
+
+  readReplicas(from: Offset): readonly NodeId[] {
+    return readReplicasOf(this.#state, from)
   }
 
   get isReady(): boolean {

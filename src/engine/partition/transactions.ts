@@ -12,6 +12,7 @@ import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
+import { isWorthARetry } from '../api/faults.ts'
 import type { AbortedTransaction, Batch, OpenTransaction, TransactionMarker } from '../api/storage.ts'
 import { isInGap } from './gaps.ts'
 import type { PartitionState } from './state.ts'
@@ -28,6 +29,8 @@ const lost = { aborted: [], open: [], isLost: true }
 
 export class PartitionTransactions {
   readonly #state: PartitionState
+  /** The last stable offset while the high watermark is `base`, the start of the open segment. */
+  #atBase: { readonly base: Offset; readonly stable: Offset } | null = null
 
   constructor(state: PartitionState) {
     this.#state = state
@@ -39,11 +42,24 @@ export class PartitionTransactions {
     if (node.chain !== null && asksForProducers(node.chain, id)) return null
     const newest = record?.chain.at(-1)
     if (newest === undefined) return highWatermark
+    if (this.#atBase?.base === highWatermark) return this.#atBase.stable
     // The record may name the next segment a moment before there is a copy of it.
     const last = log.copies.at(-1)
     const copy = this.#copyOf(newest) ?? (last !== undefined && last.nextOffset >= highWatermark ? last : null)
     if (copy === null) return highWatermark === 0 ? highWatermark : null
     return copy.producers === null ? null : copy.stableEnd(highWatermark)
+  }
+
+  /** A follower gets the producer state with a segment's first batch. Until then, the segment before tells which transactions are open. */
+  async learnStableEnd(): Promise<void> {
+    const { last, highWatermark: base, logStartOffset } = this.#state
+    if (last?.base !== base || base <= logStartOffset) return
+    const before = await this.#stretchAt((base - 1) as Offset).catch(error => {
+      if (isWorthARetry(error)) return null
+      throw error
+    })
+    if (before?.end !== base || before.ended !== undefined || before.isLost || before.isGivenUp) return
+    this.#atBase = { base, stable: before.open[0]?.firstOffset ?? base }
   }
 
   openOf(producerId: number): OpenTransaction | null {

@@ -7,6 +7,7 @@ import { invariant } from '../../base/invariant.ts'
 import type { Found } from '../cores/mutants/mutants.ts'
 import type { Edit } from '../single/mutant-list.ts'
 import { copyMutated } from '../single/mutants.ts'
+import { rackMutants } from './racks/mutants.ts'
 
 export interface NodesMutant {
   readonly name: string
@@ -259,6 +260,7 @@ export const nodesMutants: readonly NodesMutant[] = [
       { file: 'src/node/copy-throttle.ts', find: 'proceed({ ...read, bytesMax })', replace: 'proceed(read)' },
     ],
   },
+  ...rackMutants,
 ]
 
 /** Runs seeds until one finds the bug; null when none does. */

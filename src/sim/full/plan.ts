@@ -13,6 +13,8 @@ import { drawTuning, type NodeTuning } from '../single/tuning.ts'
 export interface Wishes {
   /** There are transactional clients, too. */
   readonly hasTransactions?: boolean
+  /** The nodes are in three racks, and so are consumers of the transactional topic. */
+  readonly hasRacks?: boolean
   /** There is a compacted topic, too. */
   readonly hasTable?: boolean
   /** There is a topic that wants all nodes, too, and the journals are short. */

@@ -14,6 +14,7 @@ import { Ends } from './ends.ts'
 import { Groups } from './groups.ts'
 import { Health } from './health.ts'
 import type { Wishes } from './plan.ts'
+import { RackReading } from './racks/reading.ts'
 import { Retention } from './retention.ts'
 import { strictTopic } from './strict-topic.ts'
 import { Table } from './table.ts'
@@ -59,7 +60,7 @@ export class NodesRun extends NodesCluster {
     const { hasEverything = false, hasTransactions = hasEverything, hasTable = hasEverything } = wishes
     this.#features = [
       ...(hasEverything ? [new Groups(this), new Retention(this), new Ends(this, this.#door)] : []),
-      ...(hasTransactions ? [new Transactions(this)] : []),
+      ...(hasTransactions ? transactionalFeatures(this) : []),
       ...(hasTable ? [new Table(this)] : []),
       ...(wishes.hasStrict === true ? [strictTopic(this)] : []),
     ]
@@ -223,6 +224,11 @@ export class NodesRun extends NodesCluster {
     for (const { kind, text } of this.#oracle.anomalies.slice(this.#told)) this.broken(kind, text)
     this.#told = this.#oracle.anomalies.length
   }
+}
+
+function transactionalFeatures(run: NodesRun): Feature[] {
+  const transactions = new Transactions(run)
+  return run.plan.wishes.hasRacks === true ? [transactions, new RackReading(run, transactions.oracle)] : [transactions]
 }
 
 export async function runNodes(options: {

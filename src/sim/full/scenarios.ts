@@ -2,6 +2,7 @@
 import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
+import { rackScenarios } from './racks/scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 
 /** Until a node counts as gone, and others have its part. */
@@ -76,6 +77,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...[transactions, compaction, oneAway],
   ...operatorScenarios,
   ...lossScenarios,
+  ...rackScenarios,
 ]
 
 /** So many troubles, with some peace between them. */

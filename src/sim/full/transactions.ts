@@ -60,10 +60,15 @@ export class Transactions implements Feature {
     })
   }
 
+  get oracle(): TransactionWorkload['oracle'] {
+    return this.#workload.oracle
+  }
+
   async begin(): Promise<void> {
     const cluster = this.#cluster
     for (const name of [inputTopic, outputTopic]) {
-      const configs = cluster.plan.wishes.hasEverything === true ? drawTopicConfigs(cluster) : {}
+      const { hasEverything = false, hasRacks = false } = cluster.plan.wishes
+      const configs = hasEverything || hasRacks ? drawTopicConfigs(cluster) : {}
       await cluster.createTopic(name, this.#workload.plan.partitions, configs)
     }
     startClients(this.#workload, client => cluster.spawn(client))

@@ -8,6 +8,7 @@ import { Door, type DoorParts } from '../../broker/gateway/gateway.ts'
 import { LocalRouting } from '../../broker/gateway/local-routing.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
 import { FetchWaits } from '../../broker/records/fetch-waits.ts'
+import { ReadReferrals } from '../../broker/records/nearest-replica.ts'
 import { ProduceOrders } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
 import { TopicMaker } from '../../broker/request/topic-creation.ts'
@@ -139,6 +140,7 @@ function textDoor(
     acls: new AclAccess(engine.security, defaults.settings.access),
     routing: new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits }),
     fetchSessions: new FetchSessions(clock, random, 1),
+    readReferrals: new ReadReferrals(clock),
     produceOrders: new ProduceOrders(clock),
     fetchWaits,
     topicMaker: new TopicMaker(engine, defaults),

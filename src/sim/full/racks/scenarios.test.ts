@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runNodes } from '../run.ts'
+import { rackScenarios } from './scenarios.ts'
+
+const [calm, faulty] = rackScenarios
+
+test('with three racks, less than 1 % of the fetched bytes cross racks', async () => {
+  const { anomalies, counts } = await runNodes({ seed: 1, scenario: calm! })
+  assert.deepEqual(anomalies, [])
+  const [within = 0, across = 0] = ['within a rack', 'across racks'].map(where => counts.get(`racks: bytes ${where}`))
+  assert.ok(across < within / 100, `${across} bytes across racks, ${within} within`)
+})
+
+test('under faults, followers serve what the leader would, and send consumers back', async () => {
+  const { anomalies, counts } = await runNodes({ seed: 1, scenario: faulty! })
+  assert.deepEqual(anomalies, [])
+  for (const what of ['records from followers', 'committed records from followers', 'sent back'])
+    assert.ok((counts.get(`racks: ${what}`) ?? 0) > 0, what)
+})
