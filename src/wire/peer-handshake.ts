@@ -36,11 +36,12 @@ import {
   uuid,
 } from './messages/schema.ts'
 import { connectionKinds, headFrom, type PeerFrame, type ReceivedFrame, writePeerFrame } from './peer.ts'
+import { anyNode } from './peer-join.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
 
-/** What a connection is for. `ask`: only to learn who is there. */
-export const peerChannels = ['ask', 'control', 'data', 'calls'] as const
+/** What a connection is for. `ask`: only to learn who is there. `join`: to get a node id (`peer-join.ts`). */
+export const peerChannels = ['ask', 'control', 'data', 'calls', 'join'] as const
 export type PeerChannel = (typeof peerChannels)[number]
 
 /** Why two nodes do not talk to each other. By their numbers on the wire; new ones come at the end. */
@@ -79,7 +80,7 @@ export interface NodeFacts {
   readonly members: readonly NodeId[]
   /** The latest disks that its cluster went on without, `lostDisksMax` at most. */
   readonly lostDisks: readonly DiskId[]
-  /** Where other nodes reach it, by its own `--peers`. Null: its release does not say. */
+  /** Where other nodes reach it, by its own settings. Null: its release does not say. */
   readonly address: { readonly host: string; readonly port: number } | null
 }
 
@@ -147,7 +148,7 @@ const introduction = { magic: uint32, from: int16, to: int16, facts, hasSecret: 
 const hello = message({
   name: 'PeerHello',
   ...forEver,
-  /** `wanted`: the node that should be there, by the dialer's settings. */
+  /** `wanted`: the node that should be there, by the dialer's settings; -1 for any. */
   body: { ...introduction, channel: int8, wanted: int32 as Type<NodeId> },
 })
 const welcome = message({ name: 'PeerWelcome', ...forEver, body: { ...introduction, refusal: int8 } })
@@ -196,7 +197,7 @@ export class DialerHandshake {
     const refused = refusalOf(theirs.refusal)
     if (refused !== null) return { is: 'refused', send: null, why: refused, peer, versions: [theirs.from, theirs.to] }
     const version = commonVersion(theirs)
-    const why = peer.nodeId === this.#wanted ? misfit(this.#own, theirs, peer, this.#channel) : 'other node'
+    const why = isWanted(peer, this.#wanted) ? misfit(this.#own, theirs, peer, this.#channel) : 'other node'
     if (why !== null) {
       const send = write(connectionKinds.proof, proof, { proof: noProof, refusal: refusals.indexOf(why) })
       return { is: 'refused', send, why, peer, versions: [theirs.from, theirs.to] }
@@ -246,7 +247,7 @@ export class AcceptorHandshake {
   }
 
   #judge(theirs: Hello, peer: NodeFacts, channel: PeerChannel): Refusal | null {
-    return theirs.wanted === this.#own.self.nodeId ? misfit(this.#own, theirs, peer, channel) : 'other node'
+    return isWanted(this.#own.self, theirs.wanted) ? misfit(this.#own, theirs, peer, channel) : 'other node'
   }
 
   #onProof(frame: ReceivedFrame, { agreement, transcript }: Greeted): HandshakeStep {
@@ -264,6 +265,8 @@ export class AcceptorHandshake {
     return { is: 'refused', send: write(connectionKinds.verdict, proof, body), why, peer, versions: null }
   }
 }
+
+const isWanted = ({ nodeId }: NodeFacts, wanted: NodeId) => wanted === anyNode || wanted === nodeId
 
 function introduce({ self, secret, nonce }: Introduction) {
   const { clusterId, nodeId, diskId, incarnation, featureLevels, members, lostDisks, address } = self

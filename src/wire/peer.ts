@@ -34,7 +34,7 @@ export const headFrom = frameLengthBytes + preambleBytes
 /** What is behind the head, by its number. */
 const bodies = { none: 0, bytes: 1, batches: 2 } as const
 
-/** The numbers of frames that are the connection's own; those of messages begin at 16. */
+/** The numbers of frames that are the connection's own; messages have others, from 16 on. */
 export const connectionKinds = {
   /** Nothing else was to be said: the sender lives. */
   alive: 0,
@@ -44,6 +44,8 @@ export const connectionKinds = {
   welcome: 4,
   proof: 5,
   verdict: 6,
+  joinResponse: 80,
+  addresses: 81,
 } as const
 
 /** A frame to be sent, its length included. */

@@ -6,15 +6,17 @@ import { type Logger, RateLimitedLog } from '../logging/log.ts'
 export class Complaints {
   readonly #log: RateLimitedLog
   /** Of nodes that this one was told of: what strangers say about themselves takes no memory. */
-  readonly #said: ReadonlyMap<NodeId, Set<string>>
+  readonly #said = new Map<NodeId, Set<string>>()
+  readonly #isKnown: (nodeId: NodeId) => boolean
 
-  constructor(log: Logger, clock: Clock, nodeIds: readonly NodeId[]) {
+  constructor(log: Logger, clock: Clock, isKnown: (nodeId: NodeId) => boolean) {
     this.#log = new RateLimitedLog(log, clock)
-    this.#said = new Map(nodeIds.map(nodeId => [nodeId, new Set()]))
+    this.#isKnown = isKnown
   }
 
   /** `kind`: one of a few words. */
   say(nodeId: NodeId | null, kind: string, sentence: string): void {
+    if (nodeId !== null && this.#isKnown(nodeId) && !this.#said.has(nodeId)) this.#said.set(nodeId, new Set())
     const said = nodeId === null ? undefined : this.#said.get(nodeId)
     if (said?.has(kind)) return
     said?.add(kind)
@@ -23,6 +25,6 @@ export class Complaints {
 
   /** All is well with that node: the next complaint is news. */
   forget(nodeId: NodeId): void {
-    this.#said.get(nodeId)?.clear()
+    this.#said.delete(nodeId)
   }
 }

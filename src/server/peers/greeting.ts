@@ -4,7 +4,13 @@ import type { Socket } from 'node:net'
 import type { BufferPool } from '../../base/buffer-pool.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
-import type { AcceptorHandshake, Agreement, DialerHandshake, HandshakeStep } from '../../wire/peer-handshake.ts'
+import type {
+  AcceptorHandshake,
+  Agreement,
+  DialerHandshake,
+  HandshakeStep,
+  NodeFacts,
+} from '../../wire/peer-handshake.ts'
 import { PeerStream } from './stream.ts'
 import type { Room } from './transport.ts'
 
@@ -83,4 +89,10 @@ export function greet(
   })
   if ('begin' in handshake) stream.send(handshake.begin())
   return stream
+}
+
+/** What the other side said of itself. Only an agreed greeting has proved it. */
+export function factsOf(greeting: Greeting): NodeFacts | null {
+  if (greeting.is === 'failed') return null
+  return greeting.is === 'agreed' ? greeting.agreement.peer : greeting.peer
 }

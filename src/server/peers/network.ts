@@ -14,6 +14,7 @@ import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { Peer } from '../../chain/messages.ts'
+import { elastic } from '../../cluster/commands.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Calls, Channel, Network } from '../../io/network.ts'
 import type { Random } from '../../io/random.ts'
@@ -32,32 +33,33 @@ import {
   type PeerChannel,
   type Refusal,
 } from '../../wire/peer-handshake.ts'
+import { anyNode, type PeerAddress } from '../../wire/peer-join.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { peersFirst } from '../tls/peers-first.ts'
 import type { SentRope } from './calls.ts'
 import { Complaints } from './complaints.ts'
-import { type Greeting, greet } from './greeting.ts'
+import { factsOf, type Greeting, greet } from './greeting.ts'
 import { Reach } from './reach.ts'
 import { refusalText } from './refusal-text.ts'
 import { Refusals } from './refusals.ts'
-import { Route } from './route.ts'
+import { Routes } from './routes.ts'
 import { secretOf } from './secret.ts'
 import { Session, sessionChannels } from './session.ts'
 import type { PeerStream } from './stream.ts'
 import { type PeerTransport, plainTransport, type Room, tlsHandshakeByte } from './transport.ts'
 
-export interface PeerAddress extends Address {
-  readonly nodeId: NodeId
-}
+export type { PeerAddress }
 
 export interface PeerSettings {
   readonly nodeId: NodeId
   readonly listen: Address
   /** Where the others reach this node; it tells them in each handshake. */
   readonly address?: Address | undefined
-  /** All other nodes; the same on each of them. */
+  /** The other nodes of `--peers`. */
   readonly peers: readonly PeerAddress[]
+  /** The addresses of `--join`: they are asked while no node is connected. */
+  readonly contacts?: readonly Address[] | undefined
   /** Whoever has it may connect. Null: everybody who reaches the port. */
   readonly secret: Buffer | null
 }
@@ -134,11 +136,21 @@ export interface PeerStatus extends PeerAddress {
   readonly why: string | null
 }
 
+/** A node that has proved the secret and wants an id. */
+export interface Joiner {
+  readonly peer: NodeFacts
+  /** For the response; the receiver closes it. */
+  readonly stream: PeerStream
+  /** False: its certificate does not name its address. */
+  readonly isVouchedFor: boolean
+}
+
 const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts) => diskId !== null && lostDisks.includes(diskId)
 
 export class Peers implements Network<PeerMessage>, Calls {
   /** Somebody was told who this node is, and is somebody of the cluster, or may be. */
   onAsked: ((asker: NodeFacts) => void) | null = null
+  onJoin: ((joiner: Joiner) => void) | null = null
   readonly #settings: PeerSettings
   readonly #parts: PeerParts
   readonly #timing: PeerTiming
@@ -154,7 +166,10 @@ export class Peers implements Network<PeerMessage>, Calls {
   readonly #strangers = new Set<PeerStream>()
   readonly #sessions = new Map<NodeId, Session>()
   readonly #reaches = new Map<NodeId, Reach>()
-  readonly #routes: ReadonlyMap<NodeId, Route>
+  readonly #routes: Routes
+  readonly #contacts: Reach | null
+  /** What the node behind a session said of itself. */
+  readonly #factsOf = new WeakMap<Session, NodeFacts>()
   /** Handshakes that this node has begun. */
   readonly #dialled = new Set<PeerStream>()
   readonly #troubles = new Map<NodeId, string>()
@@ -170,11 +185,14 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#parts = parts
     this.#timing = { ...defaultTiming, ...parts.timing }
     const { greetingMs, greetingMsMax } = this.#timing
-    this.#routes = new Map(peers.map(peer => [peer.nodeId, new Route(peer, greetingMs, greetingMsMax)]))
+    this.#routes = new Routes(peers, greetingMs, greetingMsMax)
+    const isCutOff = () => this.#sessions.size === 0 && !this.#isClosed
+    this.#contacts =
+      settings.contacts === undefined ? null : new Reach(parts.clock, isCutOff, () => this.#askContacts())
     this.#transport = parts.transport ?? plainTransport
     this.#memory = parts.memory ?? frameMemory
-    this.#complaints = new Complaints(parts.log, parts.clock, others)
-    this.#refusals = new Refusals(parts.clock, others.length, this.#timing.refusedMsMax)
+    this.#complaints = new Complaints(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
+    this.#refusals = new Refusals(parts.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
     this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
     const { featureLevels } = parts
@@ -210,9 +228,16 @@ export class Peers implements Network<PeerMessage>, Calls {
     return this.#facts
   }
 
-  /** All other nodes that there may be. */
+  /** The other nodes of the cluster, as far as this one knows them. */
   get addresses(): readonly PeerAddress[] {
-    return this.#settings.peers
+    return [...this.#routes.known.values()]
+  }
+
+  /** From now on these are the other nodes: by the current metadata, or by what the disk has kept of earlier metadata. */
+  follow(nodes: readonly PeerAddress[], source: 'disk' | 'metadata'): void {
+    const isFirst = !this.#routes.areRecorded
+    for (const nodeId of this.#routes.follow(nodes, source)) this.#wake(nodeId)
+    if (isFirst) for (const session of this.#sessions.values()) this.#tellAddresses(session)
   }
 
   /** Says from now on that this node belongs to a cluster, though nothing of that is durable yet. */
@@ -241,20 +266,46 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#listener = listener
     this.#answerCall = answerCall
     for (const session of [...this.#sessions.values()]) session.close('this node has restarted')
-    for (const peer of this.#settings.peers) this.#reachFor(peer).wake()
+    for (const nodeId of this.#routes.nodeIds) this.#wake(nodeId)
+    this.#contacts?.wake()
     this.#sweeper ??= this.#sweepLater()
   }
 
   /** Who is there now; null, and a line in the log, where nobody answers, or nobody who fits. */
   async ask(peer: PeerAddress, timeoutMs?: number): Promise<NodeFacts | null> {
-    const greeting = await this.#dial(peer, 'ask', timeoutMs)
+    const greeting = await this.#dial(peer.nodeId, 'ask', timeoutMs)
     if (greeting.is !== 'agreed') {
-      this.#note(peer, greeting)
+      this.#note(peer.nodeId, greeting)
       return null
     }
     greeting.stream.destroy()
     this.#refusals.forget(peer.nodeId)
     return greeting.agreement.peer
+  }
+
+  /** One handshake with the node at an address. The caller closes the stream of one that is agreed. Never rejects. */
+  greetAt(
+    address: Address,
+    channel: PeerChannel,
+    wanted = anyNode,
+    timeoutMs = this.#timing.greetingMsMax,
+  ): Promise<Greeting> {
+    const { clock } = this.#parts
+    const handshake = new DialerHandshake(this.#introduction(), channel, wanted)
+    let ended = () => {}
+    // Not before the other side has answered: clients must not be slowed for a node that hangs.
+    const makeSocket = (room: Room) =>
+      this.#transport.connect(address, room).once('secureConnect', () => {
+        if (this.#dialled.has(stream)) ended = peersFirst.peer()
+      })
+    const { promise, resolve } = Promise.withResolvers<Greeting>()
+    const stream: PeerStream = greet({ makeSocket, handshake, clock, timeoutMs, memory: this.#memory }, greeting => {
+      ended()
+      this.#dialled.delete(stream)
+      resolve(greeting)
+    })
+    this.#dialled.add(stream)
+    return promise
   }
 
   send(to: NodeId, channel: Channel, message: PeerMessage): void {
@@ -274,11 +325,11 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   status(): PeerStatus[] {
-    return this.#settings.peers.map(peer => {
+    return this.addresses.map(peer => {
       const isUp = this.#sessions.get(peer.nodeId)?.isUp ?? false
       return {
         ...peer,
-        ...this.#routeTo(peer).address,
+        ...this.#routes.to(peer.nodeId)?.address,
         isUp,
         why: isUp ? null : (this.#troubles.get(peer.nodeId) ?? null),
       }
@@ -289,6 +340,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#isClosed = true
     this.#sweeper?.cancel()
     for (const reach of this.#reaches.values()) reach.close()
+    this.#contacts?.close()
     for (const session of [...this.#sessions.values()]) session.close('this node is stopping')
     for (const stream of [...this.#strangers, ...this.#dialled]) stream.destroy()
     await Promise.all(this.#servers.map(server => new Promise(resolve => server.close(resolve))))
@@ -296,27 +348,45 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   // Connecting.
 
-  #reachFor(peer: PeerAddress): Reach {
-    const { nodeId } = peer
-    let reach = this.#reaches.get(nodeId)
-    if (reach === undefined) {
-      const isWanted = () => !this.#sessions.has(nodeId) && !this.#isClosed
-      const attempt = () => (this.#facts.nodeId > nodeId ? this.#connect(peer) : this.#knock(peer))
-      reach = new Reach(this.#parts.clock, isWanted, attempt)
-      this.#reaches.set(nodeId, reach)
+  /** Dials a node now, and again until it is connected. */
+  #wake(nodeId: NodeId): void {
+    if (this.#listener === null || this.#isClosed || this.#routes.to(nodeId) === undefined) return
+    const isWanted = () => !this.#sessions.has(nodeId) && !this.#isClosed && this.#routes.to(nodeId) !== undefined
+    const attempt = () => (this.#facts.nodeId > nodeId ? this.#connect(nodeId) : this.#knock(nodeId))
+    const reach = this.#reaches.get(nodeId) ?? new Reach(this.#parts.clock, isWanted, attempt)
+    this.#reaches.set(nodeId, reach)
+    reach.wake()
+  }
+
+  #learn(peer: PeerAddress): void {
+    if (peer.nodeId === this.#facts.nodeId) return
+    this.#routes.learn(peer)
+    this.#wake(peer.nodeId)
+  }
+
+  /** All known addresses may be out of date. One node is enough: it tells the addresses of the others. */
+  async #askContacts(): Promise<void> {
+    for (const contact of this.#settings.contacts ?? []) {
+      if (this.#isClosed) return
+      const greeting = await this.greetAt(contact, 'ask')
+      if (greeting.is !== 'agreed') continue
+      greeting.stream.destroy()
+      const { peer } = greeting.agreement
+      if (peer.clusterId !== this.#facts.clusterId) continue
+      this.#endIfGivenUp(peer, addressText(contact))
+      if (!hasGivenUp(this.#facts, peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
     }
-    return reach
   }
 
   /** Whoever is asked connects. */
-  async #knock(peer: PeerAddress): Promise<void> {
-    const greeting = await this.#dial(peer, 'ask')
-    if (greeting.is !== 'agreed') return this.#note(peer, greeting)
+  async #knock(nodeId: NodeId): Promise<void> {
+    const greeting = await this.#dial(nodeId, 'ask')
+    if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
     greeting.stream.destroy()
-    this.#endIfGivenUp(greeting.agreement.peer, addressText(peer))
+    this.#endIfGivenUp(greeting.agreement.peer, this.#whereIs(nodeId))
     const why = this.#judge(greeting.agreement.peer, 'control')
-    if (why === null) this.#refusals.forget(peer.nodeId)
-    else this.#note(peer, { is: 'refused', send: null, why, peer: greeting.agreement.peer, versions: null })
+    if (why === null) this.#refusals.forget(nodeId)
+    else this.#note(nodeId, { is: 'refused', send: null, why, peer: greeting.agreement.peer, versions: null })
   }
 
   /** Lost nodes that return together are a majority of the old cluster, and would serve clients beside the new one. */
@@ -327,67 +397,73 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#refusals.end(refusalText({ why: 'lost disk', self, peer, where, versions: null, dialer: 'self' }))
   }
 
-  async #connect(peer: PeerAddress): Promise<void> {
+  async #connect(nodeId: NodeId): Promise<void> {
     const [first, ...others] = sessionChannels
-    const greeting = await this.#dial(peer, first as PeerChannel)
+    const greeting = await this.#dial(nodeId, first as PeerChannel)
     // A refusal proves nothing, and must not stop a node; the response to a question does.
-    if (greeting.is === 'refused' && greeting.why === 'lost disk') return this.#knock(peer)
-    if (greeting.is !== 'agreed') return this.#note(peer, greeting)
+    if (greeting.is === 'refused' && greeting.why === 'lost disk') return this.#knock(nodeId)
+    if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
     const session = this.#begin(greeting.agreement, greeting.stream)
-    const more = await Promise.all(others.map(channel => this.#dial(peer, channel)))
+    const more = await Promise.all(others.map(channel => this.#dial(nodeId, channel)))
     for (const one of more) {
       if (one.is === 'agreed') session.add(one.agreement, one.stream)
       else {
-        this.#note(peer, one)
+        this.#note(nodeId, one)
         session.close('not all of its connections were established')
       }
     }
   }
 
   /** Never rejects. */
-  async #dial(peer: PeerAddress, channel: PeerChannel, timeoutMs?: number): Promise<Greeting> {
+  async #dial(nodeId: NodeId, channel: PeerChannel, timeoutMs?: number): Promise<Greeting> {
+    const route = this.#routes.to(nodeId)
+    if (route === undefined) return { is: 'failed', error: new Error('it has left the cluster') }
+    const dialAt = async (at: Address) => {
+      const [beganMs, waitMs] = [this.#parts.clock.monotonicMs(), timeoutMs ?? route.waitMs]
+      const greeting = await this.greetAt(at, channel, nodeId, waitMs)
+      const tookMs = this.#parts.clock.monotonicMs() - beganMs
+      if (greeting.is === 'failed' && greeting.wasTooSlow) route.timedOut(waitMs)
+      else if (greeting.is === 'agreed' && !this.#isForeign(greeting.agreement.peer))
+        route.answered(at, greeting.agreement.peer.address, tookMs)
+      return greeting
+    }
     // Only what was announced before this attempt: the node may just have come back at its known address.
-    const { address, announced } = this.#routeTo(peer)
-    const greeting = await this.#dialAt(peer, address, channel, timeoutMs)
-    const isThere =
-      greeting.is === 'agreed' || (greeting.is === 'refused' && !['other node', 'other cluster'].includes(greeting.why))
-    if (isThere || announced === null || this.#isClosed) return greeting
-    const second = await this.#dialAt(peer, announced, channel, timeoutMs)
-    if (second.is !== 'agreed') return greeting
-    const fields = { component: 'peers', node: peer.nodeId, from: addressText(address), to: addressText(announced) }
-    this.#parts.log.info(fields, 'another node has a new address; correct --peers before this node is restarted')
-    return second
+    const { address, alternatives } = route
+    const greeting = await dialAt(address)
+    const found = factsOf(greeting)
+    if (found?.nodeId === nodeId && !this.#isForeign(found)) return greeting
+    // Nodes that have exchanged their addresses have no other way to find each other. The next handshake proves it.
+    if (found !== null && this.#hasMoved(greeting) && this.#routes.to(found.nodeId) !== undefined) {
+      this.#routes.learn({ nodeId: found.nodeId, ...address })
+    }
+    for (const alternative of alternatives) {
+      if (this.#isClosed) break
+      const second = await dialAt(alternative)
+      // A node that was removed learns it from this refusal.
+      if (second.is !== 'agreed' && (second.is !== 'refused' || second.why !== 'lost disk')) continue
+      if (greeting.is === 'agreed') greeting.stream.destroy()
+      if (route.address !== alternative) return second
+      const fields = { component: 'peers', node: nodeId, from: addressText(address), to: addressText(alternative) }
+      const advice = this.#routes.areRecorded ? '' : '; correct --peers before this node is restarted'
+      this.#parts.log.info(fields, `another node has a new address${advice}`)
+      return second
+    }
+    return greeting
   }
 
-  #dialAt(peer: PeerAddress, address: Address, channel: PeerChannel, givenMs?: number): Promise<Greeting> {
-    const { clock } = this.#parts
-    const route = this.#routeTo(peer)
-    const timeoutMs = givenMs ?? route.waitMs
-    const beganMs = clock.monotonicMs()
-    const handshake = new DialerHandshake(this.#introduction(), channel, peer.nodeId)
-    let ended = () => {}
-    // Not before the other side has answered: clients must not be slowed for a node that hangs.
-    const makeSocket = (room: Room) =>
-      this.#transport.connect(address, room).once('secureConnect', () => {
-        if (this.#dialled.has(stream)) ended = peersFirst.peer()
-      })
-    const { promise, resolve } = Promise.withResolvers<Greeting>()
-    const stream: PeerStream = greet({ makeSocket, handshake, clock, timeoutMs, memory: this.#memory }, greeting => {
-      ended()
-      this.#dialled.delete(stream)
-      if (greeting.is === 'agreed')
-        route.answered(address, greeting.agreement.peer.address, clock.monotonicMs() - beganMs)
-      else if (greeting.is === 'failed' && greeting.wasTooSlow) route.timedOut(timeoutMs)
-      resolve(greeting)
-    })
-    this.#dialled.add(stream)
-    return promise
+  #isForeign({ clusterId }: NodeFacts): boolean {
+    return clusterId !== null && this.#facts.clusterId !== null && clusterId !== this.#facts.clusterId
   }
 
-  #routeTo({ nodeId }: PeerAddress): Route {
-    const route = this.#routes.get(nodeId)
-    invariant(route !== undefined, 'only nodes of --peers are dialled')
-    return route
+  /** Another node of the cluster is at the dialled address. Where addresses are recorded, that is no mistake in `--peers`. */
+  #hasMoved(greeting: Greeting): boolean {
+    if (!this.#routes.areRecorded || greeting.is !== 'refused' || greeting.why !== 'other node') return false
+    return greeting.peer !== null && !this.#isForeign(greeting.peer)
+  }
+
+  #whereIs(nodeId: NodeId): string {
+    const route = this.#routes.to(nodeId)
+    return route === undefined ? 'its former address' : addressText(route.address)
   }
 
   // Being connected to.
@@ -412,12 +488,14 @@ export class Peers implements Network<PeerMessage>, Calls {
       ended()
       this.#strangers.delete(stream)
       if (greeting.is === 'failed') this.#noteStranger(greeting.error, stream.firstByte, where)
-      else if (
-        greeting.is === 'agreed' &&
-        this.#transport.vouchesFor?.(accepted, greeting.agreement.peer.address) === false
-      )
-        stream.destroy()
-      else this.#welcome(greeting, where)
+      else if (greeting.is === 'refused') this.#noteRefused(greeting, where)
+      else {
+        const { agreement } = greeting
+        const isVouchedFor = this.#transport.vouchesFor?.(accepted, agreement.peer.address) ?? true
+        if (agreement.channel === 'join') this.onJoin?.({ peer: agreement.peer, stream, isVouchedFor })
+        else if (isVouchedFor) this.#welcome(agreement, stream)
+        else stream.destroy()
+      }
     })
     this.#strangers.add(stream)
     const [longest] = this.#strangers
@@ -439,24 +517,26 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#complaints.say(null, 'garbage', refusalText({ why: 'garbage', ...stranger }))
   }
 
-  #welcome(greeting: Exclude<Greeting, { readonly is: 'failed' }>, where: string): void {
-    if (greeting.is === 'refused') {
-      const { why, peer, versions } = greeting
-      if (why !== 'not ready') {
-        const sentence = refusalText({ why, self: this.#facts, peer, where, versions, dialer: 'peer' })
-        this.#complaints.say(peer?.nodeId ?? null, why, sentence)
-      }
+  #noteRefused(greeting: Extract<Greeting, { readonly is: 'refused' }>, where: string): void {
+    const { why, peer, versions } = greeting
+    if (why === 'not ready' || this.#hasMoved(greeting) || this.#facts.nodeId === anyNode) return
+    // An address of `--join` may lead back to this node.
+    if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#contacts !== null)
       return
-    }
-    const { agreement, stream } = greeting
-    const { nodeId, clusterId, address } = agreement.peer
-    const isForeign = clusterId !== null && this.#facts.clusterId !== null && clusterId !== this.#facts.clusterId
-    if (address !== null && !isForeign && !hasGivenUp(this.#facts, agreement.peer))
-      this.#routes.get(nodeId)?.announce(address)
+    const sentence = refusalText({ why, self: this.#facts, peer, where, versions, dialer: 'peer' })
+    this.#complaints.say(peer?.nodeId ?? null, why, sentence)
+  }
+
+  #welcome(agreement: Agreement, stream: PeerStream): void {
+    const { peer } = agreement
+    const { nodeId, clusterId, address } = peer
+    const isMember = clusterId !== null && clusterId === this.#facts.clusterId
+    const mayBeDialled = isMember || (!this.#isForeign(peer) && this.#routes.to(nodeId) !== undefined)
+    if (address !== null && mayBeDialled && !hasGivenUp(this.#facts, peer)) this.#routes.learn({ nodeId, ...address })
     if (agreement.channel === 'ask') {
       stream.end()
-      this.onAsked?.(agreement.peer)
-      if (this.#listener !== null) this.#reaches.get(nodeId)?.wake()
+      this.onAsked?.(peer)
+      this.#wake(nodeId)
     } else if (agreement.channel === 'control') this.#begin(agreement, stream)
     else if (this.#sessions.has(nodeId)) this.#sessions.get(nodeId)?.add(agreement, stream)
     else stream.destroy()
@@ -475,7 +555,11 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   #judge(peer: NodeFacts, channel: PeerChannel): Refusal | null {
     const { clusterId, nodeId, diskId } = peer
+    // Of the two sides of a join, the one without a cluster has nothing to judge by.
+    if (channel === 'join' && clusterId !== null && this.#facts.clusterId === null) return null
+    if (channel === 'join' && this.onJoin === null) return 'not ready'
     if (nodeId === this.#facts.nodeId) return 'id in use'
+    if (channel === 'join') return this.#judgeRival(peer)
     if (hasGivenUp(this.#facts, peer)) return channel === 'ask' ? null : 'lost disk'
     if (channel !== 'ask') {
       if (this.#listener === null || clusterId === null || diskId === null) return 'not ready'
@@ -509,12 +593,16 @@ export class Peers implements Network<PeerMessage>, Calls {
       clock,
       handleCall: this.#answerCall,
       onMessage: (from, message) => listener.receive(from, message),
+      onAddresses: nodes => {
+        for (const node of nodes) this.#learn(node)
+      },
       onUp: () => {
         this.#complaints.forget(nodeId)
         this.#troubles.delete(nodeId)
         this.#absentSinceMs.delete(nodeId)
         this.#refusals.letIn(nodeId)
         log.info({ component: 'peers', node: nodeId, start: incarnation }, 'connected with another node')
+        this.#tellAddresses(session)
         listener.gainPeer(session.peer, version)
       },
       onOver: (why, wasUp) => {
@@ -524,18 +612,33 @@ export class Peers implements Network<PeerMessage>, Calls {
           log.info({ component: 'peers', node: nodeId, why }, 'lost the connection with another node')
           listener.losePeer(nodeId)
         }
-        this.#reaches.get(nodeId)?.wake()
+        this.#wake(nodeId)
+        this.#contacts?.wake()
       },
       onFault: error => log.error({ component: 'peers', err: error }, 'a request of another node failed'),
     })
     const before = this.#sessions.get(nodeId)
     this.#sessions.set(nodeId, session)
+    this.#factsOf.set(session, facts)
     before?.close('it has reconnected')
     clock.setTimer(this.#timing.greetingMsMax, () => {
       if (!session.isUp) session.close('not all of its connections were established')
     })
     session.add({ peer: facts, channel, version }, stream)
     return session
+  }
+
+  /**
+   * Of two nodes that are connected with this one, the later one learns where the other is. So nodes find each other without a
+   * controller, and a node with old metadata finds a controller that it has never heard of.
+   */
+  #tellAddresses(to: Session): void {
+    if (!this.#routes.areRecorded || (this.#factsOf.get(to)?.featureLevels[1] ?? 0) < elastic) return
+    const nodes = [...this.#sessions.values()].flatMap(session => {
+      const address = session.isUp && session !== to ? (this.#factsOf.get(session)?.address ?? null) : null
+      return address === null ? [] : [{ nodeId: session.peer.nodeId, ...address }]
+    })
+    to.sendAddresses(nodes)
   }
 
   #sweepLater(): Timer {
@@ -548,13 +651,18 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   // Troubles.
 
-  #note(peer: PeerAddress, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): void {
-    const sentence = this.#troubleOf(peer, greeting)
-    this.#troubles.set(peer.nodeId, sentence)
-    const kind = greeting.is === 'refused' ? greeting.why : 'no answer'
-    if (kind === 'no answer' && !this.#isAbsentForLong(peer.nodeId)) return
-    if (kind !== 'not ready' && kind !== 'no answer') this.#refusals.note(peer.nodeId, kind, sentence)
-    if (kind !== 'not ready' && !this.#isClosed) this.#complaints.say(peer.nodeId, kind, sentence)
+  #note(nodeId: NodeId, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): void {
+    const sentence = this.#troubleOf(nodeId, greeting)
+    this.#troubles.set(nodeId, sentence)
+    const kind = greeting.is === 'refused' && !this.#hasMoved(greeting) ? greeting.why : 'no answer'
+    const isAbsentForLong = kind === 'no answer' && this.#isAbsentForLong(nodeId)
+    if (kind === 'not ready' || (kind === 'no answer' && !isAbsentForLong)) return
+    if (this.#routes.forgetIfUnknown(nodeId) || this.#routes.to(nodeId) === undefined) {
+      this.#absentSinceMs.delete(nodeId)
+      return
+    }
+    if (kind !== 'no answer') this.#refusals.note(nodeId, kind, sentence)
+    if (!this.#isClosed) this.#complaints.say(nodeId, kind, sentence)
   }
 
   #isAbsentForLong(nodeId: NodeId): boolean {
@@ -564,9 +672,10 @@ export class Peers implements Network<PeerMessage>, Calls {
     return nowMs - sinceMs >= this.#timing.absentMsMax
   }
 
-  #troubleOf(peer: PeerAddress, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): string {
-    const where = addressText(this.#routeTo(peer).address)
-    if (greeting.is === 'refused') return refusalText({ ...greeting, self: this.#facts, where, dialer: 'self' })
-    return `node ${peer.nodeId} at ${where} does not respond: ${greeting.error.message}`
+  #troubleOf(nodeId: NodeId, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): string {
+    const where = this.#whereIs(nodeId)
+    if (greeting.is === 'failed') return `node ${nodeId} at ${where} does not respond: ${greeting.error.message}`
+    if (this.#hasMoved(greeting)) return `node ${nodeId} does not respond: another node has its address ${where}`
+    return refusalText({ ...greeting, self: this.#facts, where, dialer: 'self' })
   }
 }

@@ -18,13 +18,12 @@ export class Refusals {
   readonly final: Promise<never>
   readonly #reject: (error: Error) => void
   readonly #clock: Clock
-  /** How many other nodes there are. */
-  readonly #others: number
+  readonly #others: () => readonly NodeId[]
   readonly #msMax: number
   readonly #byNode = new Map<NodeId, Refused>()
   #wasLetIn = false
 
-  constructor(clock: Clock, others: number, msMax: number) {
+  constructor(clock: Clock, others: () => readonly NodeId[], msMax: number) {
     const { promise, reject } = Promise.withResolvers<never>()
     promise.catch(() => {})
     this.final = promise
@@ -40,10 +39,10 @@ export class Refusals {
     const before = this.#byNode.get(nodeId)
     const sinceMs = before?.why === why ? before.sinceMs : nowMs
     this.#byNode.set(nodeId, { why, sinceMs, untilMs: nowMs })
-    const all = [...this.#byNode.values()]
+    const all = this.#others().map(other => this.#byNode.get(other))
     const isFinal = ({ why, sinceMs, untilMs }: Refused) =>
       untilMs - sinceMs >= this.#msMax && (!this.#wasLetIn || why === 'id in use')
-    if (all.length === this.#others && all.every(isFinal)) this.#reject(new TidelogError('CONFIG', sentence))
+    if (all.length > 0 && all.every(refused => refused !== undefined && isFinal(refused))) this.end(sentence)
   }
 
   /** The word of one node is enough here. */

@@ -1,7 +1,7 @@
 /**
  * Where another node is dialled, and how long its handshake may take.
  *
- * The address comes from `--peers`. A node that has moved announces its new one in each handshake. That address replaces the known one
+ * A node that has moved announces its new address in each handshake, and the metadata records it. That address replaces the known one
  * only when the known one fails and the node answers at the new one: `--peers` may name a proxy or a NAT in front of the node.
  */
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -11,6 +11,7 @@ export class Route {
   /** What the node called itself when it last answered at `address`. */
   #alias: string | null = null
   #announced: Address | null = null
+  #recorded: Address | null = null
   readonly #firstWaitMs: number
   readonly #waitMsMax: number
   #waitMs: number
@@ -27,18 +28,24 @@ export class Route {
   }
 
   /** To be tried when the node is not at `address`. */
-  get announced(): Address | null {
-    return this.#announced
+  get alternatives(): readonly Address[] {
+    const all = [this.#announced, this.#recorded].filter(address => address !== null)
+    const unknown = all.filter(address => !this.#isKnown(address))
+    return [...new Map(unknown.map(address => [addressText(address), address])).values()]
   }
 
   get waitMs(): number {
     return this.#waitMs
   }
 
-  /** The node has connected to this one, and has proved who it is. */
-  announce(own: Address): void {
-    const isKnown = [this.#alias, addressText(this.#address)].includes(addressText(own))
-    this.#announced = isKnown ? null : own
+  /** What the node calls itself now, as it has told this node or another. */
+  announce({ host, port }: Address): void {
+    this.#announced = this.#isKnown({ host, port }) ? null : { host, port }
+  }
+
+  /** What the metadata has. */
+  record({ host, port }: Address): void {
+    this.#recorded = { host, port }
   }
 
   /** `own`: what the node calls itself. */
@@ -52,5 +59,9 @@ export class Route {
   /** A handshake was given up after `waitedMs`. */
   timedOut(waitedMs: number): void {
     this.#waitMs = Math.min(Math.max(this.#waitMs, 2 * waitedMs), this.#waitMsMax)
+  }
+
+  #isKnown(address: Address): boolean {
+    return [this.#alias, addressText(this.#address)].includes(addressText(address))
   }
 }

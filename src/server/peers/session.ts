@@ -15,6 +15,7 @@ import { setImmediate } from '../../platform/real-time.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
 import { connectionKinds, type ReceivedFrame, writePeerFrame } from '../../wire/peer.ts'
 import type { Agreement, PeerChannel } from '../../wire/peer-handshake.ts'
+import { type PeerAddress, readAddresses, writeAddresses } from '../../wire/peer-join.ts'
 import { type CallHandler, PeerCalls } from './calls.ts'
 import type { PeerStream } from './stream.ts'
 
@@ -24,7 +25,7 @@ import type { PeerStream } from './stream.ts'
  */
 const waitingBytesMax: Readonly<Record<Channel, number>> = { control: 8 << 20, data: 32 << 20 }
 
-export type SessionChannel = Exclude<PeerChannel, 'ask'>
+export type SessionChannel = Exclude<PeerChannel, 'ask' | 'join'>
 export const sessionChannels: readonly SessionChannel[] = ['control', 'data', 'calls']
 
 const alive = writePeerFrame(connectionKinds.alive, () => {})
@@ -34,6 +35,7 @@ export interface SessionHost {
   readonly handleCall: (from: Peer, frame: ArrivedFrame) => ReturnType<CallHandler>
   readonly onUp: () => void
   readonly onMessage: (from: Peer, message: PeerMessage) => void
+  readonly onAddresses: (nodes: readonly PeerAddress[]) => void
   /** Once. */
   readonly onOver: (why: string, wasUp: boolean) => void
   readonly onFault: (error: unknown) => void
@@ -65,7 +67,7 @@ export class Session {
 
   /** Takes over a connection, paused as the handshake leaves it. */
   add({ channel }: Agreement, stream: PeerStream): void {
-    if (this.#state !== 'opening' || channel === 'ask' || this.#streams.has(channel)) {
+    if (this.#state !== 'opening' || channel === 'ask' || channel === 'join' || this.#streams.has(channel)) {
       stream.destroy()
       return
     }
@@ -74,7 +76,8 @@ export class Session {
     stream.handOver({
       onFrame: (frame, arrived) => {
         if (frame.kind === connectionKinds.alive) return
-        if (calls !== null) calls.take(frame, arrived)
+        if (frame.kind === connectionKinds.addresses) this.#host.onAddresses(readAddresses(frame))
+        else if (calls !== null) calls.take(frame, arrived)
         else this.#receive(frame, arrived)
       },
       onClose: error => this.close(`the connection for ${channel} ended${error === null ? '' : `: ${error.message}`}`),
@@ -90,6 +93,11 @@ export class Session {
     if (!isReadableAt(this.#version, message)) return false
     stream.send(encodePeerMessage(message, this.#version))
     return true
+  }
+
+  /** Only for a peer whose release can read them. */
+  sendAddresses(nodes: readonly PeerAddress[]): void {
+    if (this.isUp) this.#streams.get('control')?.send(writeAddresses(nodes))
   }
 
   /**

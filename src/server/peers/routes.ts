@@ -1,0 +1,67 @@
+/**
+ * The nodes that this one dials. The known ones come from `--peers` at first, and from the metadata once that has addresses. Others are
+ * learned from a handshake or from another node, and are kept while this node's metadata may be too old to have them.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import type { PeerAddress } from '../../wire/peer-join.ts'
+import { Route } from './route.ts'
+
+export class Routes {
+  #known: ReadonlyMap<NodeId, PeerAddress>
+  readonly #routes = new Map<NodeId, Route>()
+  readonly #newRoute: (address: Address) => Route
+  #source: 'settings' | 'disk' | 'metadata' = 'settings'
+
+  constructor(founders: readonly PeerAddress[], firstWaitMs: number, waitMsMax: number) {
+    this.#newRoute = address => new Route(address, firstWaitMs, waitMsMax)
+    this.#known = new Map(founders.map(peer => [peer.nodeId, peer]))
+    for (const peer of founders) this.#routes.set(peer.nodeId, this.#newRoute(peer))
+  }
+
+  get known(): ReadonlyMap<NodeId, PeerAddress> {
+    return this.#known
+  }
+
+  /** Known and learned. */
+  get nodeIds(): readonly NodeId[] {
+    return [...this.#routes.keys()]
+  }
+
+  /** The cluster records addresses, so nodes may be elsewhere than `--peers` says. */
+  get areRecorded(): boolean {
+    return this.#source !== 'settings'
+  }
+
+  to(nodeId: NodeId): Route | undefined {
+    return this.#routes.get(nodeId)
+  }
+
+  /** Replaces the known nodes. Returns those to be dialled now: they are new, or have moved. */
+  follow(nodes: readonly PeerAddress[], source: 'disk' | 'metadata'): NodeId[] {
+    const before = this.#known
+    this.#known = new Map(nodes.map(peer => [peer.nodeId, peer]))
+    this.#source = source
+    for (const nodeId of before.keys()) if (!this.#known.has(nodeId)) this.#routes.delete(nodeId)
+    for (const peer of nodes) this.#routeAt(peer).record(peer)
+    const isNews = ({ nodeId, host, port }: PeerAddress) =>
+      before.get(nodeId)?.host !== host || before.get(nodeId)?.port !== port
+    return nodes.filter(isNews).map(({ nodeId }) => nodeId)
+  }
+
+  /** A running node says that it is at this address. */
+  learn(peer: PeerAddress): void {
+    this.#routeAt(peer).announce(peer)
+  }
+
+  /** Stops dialling an absent node that the current metadata does not have, such as one whose join was given up. */
+  forgetIfUnknown(nodeId: NodeId): boolean {
+    return this.#source === 'metadata' && !this.#known.has(nodeId) && this.#routes.delete(nodeId)
+  }
+
+  #routeAt(peer: PeerAddress): Route {
+    const route = this.#routes.get(peer.nodeId) ?? this.#newRoute(peer)
+    this.#routes.set(peer.nodeId, route)
+    return route
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * What nodes tell each other about who is in the cluster (docs/formats/peer.md): the response to a node that wants to join, and the
+ * addresses of the nodes that the sender is connected with. The request to join is the handshake itself, on the channel `join`.
+ */
+import { type NodeId, noTopicId, type TopicId } from '../base/ids.ts'
+import { ropeOf } from '../base/rope.ts'
+import { readBody, writeBody } from './compile.ts'
+import { placeIn, wordAt } from './kinds.ts'
+import {
+  array,
+  type Body,
+  int8,
+  int32,
+  type Message,
+  message,
+  string,
+  struct,
+  type Type,
+  uuid,
+} from './messages/schema.ts'
+import { connectionKinds, type PeerFrame, type ReceivedFrame, writePeerFrame } from './peer.ts'
+import { ProtocolError } from './protocol-error.ts'
+import { WireReader } from './reader.ts'
+
+/** In the place of the id of a node that has none yet, or that is known by its address only. */
+export const anyNode = -1 as NodeId
+
+/** A node, and its inter-node address. */
+export interface PeerAddress {
+  readonly nodeId: NodeId
+  readonly host: string
+  readonly port: number
+}
+
+export interface Admitted {
+  readonly is: 'admitted'
+  readonly clusterId: TopicId
+  readonly nodeId: NodeId
+  /** The other nodes. */
+  readonly nodes: readonly PeerAddress[]
+}
+
+/** `wait`: ask again. `unreachable`: the node was dialled back in vain. `refused`: asking again changes nothing. */
+export type JoinResponse = Admitted | { readonly is: 'wait' | 'unreachable' | 'refused'; readonly why: string }
+
+const outcomes = ['admitted', 'wait', 'unreachable', 'refused'] as const
+/** They grow by tagged fields, as the handshake does. */
+const forEver = { apiKey: -1, flexibleSince: 0, versions: [0, 0] } as const
+const nodeId = int32 as Type<NodeId>
+const nodes = array(struct({ nodeId, host: string, port: int32 }))
+
+const joinTable = message({
+  name: 'JoinResponse',
+  ...forEver,
+  body: { outcome: int8, why: string, clusterId: uuid, nodeId, nodes },
+})
+const addressesTable = message({ name: 'PeerAddresses', ...forEver, body: { nodes } })
+
+export function writeJoinResponse(response: JoinResponse): PeerFrame {
+  const outcome = placeIn(outcomes, response.is)
+  const body = { why: '', clusterId: noTopicId, nodeId: anyNode, nodes: [], ...response, outcome }
+  return writePeerFrame(connectionKinds.joinResponse, to => writeBody(joinTable, 0, to, body))
+}
+
+/** Throws `ProtocolError` for any other frame. */
+export function readJoinResponse(frame: ReceivedFrame): JoinResponse {
+  if (frame.kind !== connectionKinds.joinResponse) throw new ProtocolError('a node did not respond to a join')
+  const { outcome, why, ...admitted } = read(joinTable, frame)
+  const is = wordAt(outcomes, outcome)
+  return is === 'admitted' ? { is, ...admitted } : { is, why }
+}
+
+export function writeAddresses(nodes: readonly PeerAddress[]): PeerFrame {
+  return writePeerFrame(connectionKinds.addresses, to => writeBody(addressesTable, 0, to, { nodes }))
+}
+
+export function readAddresses(frame: ReceivedFrame): readonly PeerAddress[] {
+  return read(addressesTable, frame).nodes
+}
+
+function read<M extends Message>(table: M, frame: ReceivedFrame): Body<M> {
+  const from = new WireReader(ropeOf(frame.head))
+  const body = readBody(table, 0, from)
+  from.finish()
+  return body
+}
