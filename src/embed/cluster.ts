@@ -9,6 +9,7 @@ import { TidelogError } from '../base/errors.ts'
 import { newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { PartitionStore } from '../engine/api/storage.ts'
 import type { Engine } from '../engine/engine.ts'
+import { isQuorumComplete } from '../engine/quorum.ts'
 import { sleep } from '../io/clock.ts'
 import { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -226,7 +227,7 @@ export class TestCluster implements AsyncDisposable {
   get #isComplete(): boolean {
     const { size } = this.#members
     return this.#serving.every(({ engine }) => {
-      return engine.quorum().voters.length === size && engine.nodes().filter(({ isUp }) => isUp).length === size
+      return isQuorumComplete(engine.quorum(), size) && engine.nodes().filter(({ isUp }) => isUp).length === size
     })
   }
 

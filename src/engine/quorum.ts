@@ -1,5 +1,6 @@
-/** The members of the metadata quorum as one node knows them, and the wait for all nodes of a new cluster to become voters. */
+/** The members of the metadata quorum as one node knows them, and the wait for all nodes of a new cluster to have their places in it. */
 import type { NodeId } from '../base/ids.ts'
+import { isSeated } from '../cluster/control/voters.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Node } from '../node/node.ts'
 import { within } from './api/deadline.ts'
@@ -8,19 +9,17 @@ import type { Quorum, QuorumMember, Storage } from './api/storage.ts'
 /** Nodes that have just started are let in among the voters in far less. */
 const votesMsMax = 10_000
 
-/** Who is down is not waited for. */
+/** Until every node votes, or is a learner beside enough voters. A node that is down is not waited for. */
 export async function whenAllVote(
   clock: Clock,
   engine: { readonly node: Node } & Pick<Storage, 'nodeId' | 'onChange'>,
 ): Promise<void> {
   const { node, nodeId } = engine
-  const hasVote = (nodeId: NodeId) => {
-    const isVoter = node.raft.membership.some(seat => seat.nodeId === nodeId && seat.role === 'voter')
-    return isVoter || node.metadata.nodes.get(nodeId)?.isUp === false
-  }
+  const hasPlace = (nodeId: NodeId) =>
+    isSeated(node.metadata, node.raft.membership, nodeId) || node.metadata.nodes.get(nodeId)?.isUp === false
   const { promise: allVote, resolve } = Promise.withResolvers<void>()
   const look = () => {
-    if ([nodeId, ...node.others].every(hasVote)) resolve()
+    if ([nodeId, ...node.others].every(hasPlace)) resolve()
   }
   const unsubscribe = engine.onChange(look)
   look()
@@ -29,7 +28,7 @@ export async function whenAllVote(
 }
 
 /** How far the others are only their leader knows, and only while it leads. */
-export function quorumOf(node: Pick<Node, 'raft' | 'heardMs'>, self: NodeId, nowMs: number): Quorum {
+export function quorumOf(node: Pick<Node, 'raft' | 'heardMs' | 'metadata'>, self: NodeId, nowMs: number): Quorum {
   const { term, leader, commit, last, membership, followers } = node.raft
   const placeOf = (nodeId: NodeId) => {
     if (nodeId === self) return { logEndOffset: last, lastFetchMs: nowMs, lastCaughtUpMs: nowMs }
@@ -47,6 +46,14 @@ export function quorumOf(node: Pick<Node, 'raft' | 'heardMs'>, self: NodeId, now
     leaderEpoch: term,
     highWatermark: commit,
     voters: members('voter'),
-    observers: members('learner'),
+    observers: members('learner').map(member => ({
+      ...member,
+      staysLearner: isSeated(node.metadata, membership, member.nodeId),
+    })),
   }
+}
+
+/** Whether so many nodes are members, and none of them waits to become a voter. */
+export function isQuorumComplete({ voters, observers }: Quorum, nodes: number): boolean {
+  return voters.length + observers.filter(({ staysLearner }) => staysLearner === true).length === nodes
 }

@@ -1,13 +1,13 @@
 /**
- * What a node does while it leads Raft: looks at everything every so often and gives orders (`cluster/control/controller.ts`), and lets
- * new nodes in among the members, a step at a time.
+ * What a node does while it leads Raft: looks at everything every so often and gives orders (`cluster/control/controller.ts`), and changes
+ * the members and voters of Raft, a step at a time (`cluster/control/voters.ts`).
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import { type ChainOrder, type Controller, control, createController } from '../cluster/control/controller.ts'
-import { noDisk } from '../cluster/losses.ts'
-import type { Metadata } from '../cluster/metadata.ts'
-import type { Membership, MembershipChange } from '../raft/membership.ts'
+import { isLive } from '../cluster/control/liveness.ts'
+import { nextQuorumStep } from '../cluster/control/voters.ts'
+import type { MembershipChange } from '../raft/membership.ts'
 import type { Leases } from './leases.ts'
 import type { Proposals } from './proposals.ts'
 import type { RaftDriver } from './raft-driver.ts'
@@ -15,6 +15,8 @@ import type { NodeView } from './view.ts'
 
 /** A change of members that was refused (the node has not caught up, say) is tried again after this, or with the next look. */
 const changePauseMs = 50
+/** A transfer of leadership stops proposals for up to an election timeout, so one that fails is not repeated at once. */
+const transferPauseMs = 2000
 /** By itself and with nothing to do, a node looks for work so seldom. */
 const quietControlMs = 10_000
 
@@ -36,6 +38,10 @@ export class ControlLoop {
   #busyMs = 0
   #seen = -1
   #changeMs = Number.NEGATIVE_INFINITY
+  #transferredMs = Number.NEGATIVE_INFINITY
+  #transfers = 0
+  /** Since when this leader has had no contact with a member. */
+  readonly #downSinceMs = new Map<NodeId, number>()
 
   constructor(
     node: NodeView,
@@ -55,6 +61,7 @@ export class ControlLoop {
     this.#controller = createController(this.#node.settings.controller)
     this.#lookedMs = Number.NEGATIVE_INFINITY
     this.#changeMs = Number.NEGATIVE_INFINITY
+    this.#downSinceMs.clear()
   }
 
   tick(nowMs: number): void {
@@ -63,12 +70,40 @@ export class ControlLoop {
     if (nowMs >= this.#changeMs) this.repairMembership()
   }
 
-  /** A node that came back with another disk takes the place of its former self among the voters. */
+  /** Takes the next step towards the members and voters that the cluster should have. */
   repairMembership(): void {
     if (!this.#node.isLeader) return
     const nowMs = this.#node.ports.clock.monotonicMs()
     this.#changeMs = nowMs + Math.min(changePauseMs, this.#node.settings.controlMs)
-    this.#change(membershipChanges(this.#raft.membership, this.#node.metadata))
+    const { metadata, peer, settings } = this.#node
+    const { membership } = this.#raft
+    const down = this.#downSinceMs
+    for (const { nodeId } of membership) {
+      if (this.#isInContact(nodeId)) down.delete(nodeId)
+      else if (!down.has(nodeId)) down.set(nodeId, nowMs)
+    }
+    const step = nextQuorumStep({
+      metadata,
+      membership,
+      leader: peer.nodeId,
+      isLive: nodeId => !down.has(nodeId),
+      isAbsent: nodeId => nowMs - (down.get(nodeId) ?? nowMs) >= settings.controller.voterAbsenceMs,
+    })
+    if (step.do === 'change') this.#change(step.choices)
+    else this.#transfer(step.successors, nowMs)
+  }
+
+  /** The session that a new leader grants to every node is no sign of life. */
+  #isInContact(nodeId: NodeId): boolean {
+    if (nodeId === this.#node.peer.nodeId) return true
+    const { grantor } = this.#leases
+    return isLive(grantor, nodeId) && grantor.nodes.get(nodeId)?.incarnation !== null && !this.#ports.isLeaving(nodeId)
+  }
+
+  #transfer(successors: readonly NodeId[], nowMs: number): void {
+    if (successors.length === 0 || nowMs - this.#transferredMs < transferPauseMs) return
+    this.#transferredMs = nowMs
+    this.#raft.feed({ type: 'transfer', to: successors[this.#transfers++ % successors.length] as NodeId })
   }
 
   /** The first that the core takes. */
@@ -112,25 +147,4 @@ export class ControlLoop {
     if (to === self.nodeId) this.#ports.onOrder(event)
     else this.#node.tell(to, { type: 'order', incarnation, event })
   }
-}
-
-/**
- * The steps towards having every registered node, with the disk that it has now, among the voters; the first first, though any
- * may be taken before another that does not come off.
- */
-function membershipChanges(membership: Membership, metadata: Metadata): MembershipChange[] {
-  const changes: MembershipChange[] = []
-  for (const { nodeId, diskId } of membership) {
-    const node = metadata.nodes.get(nodeId)
-    if (node !== undefined && node.diskId !== diskId) changes.push({ kind: 'remove', member: { nodeId, diskId } })
-  }
-  // A former self may have a vote that counts: first it goes.
-  if (changes.length > 0) return changes
-  for (const [nodeId, { diskId }] of metadata.nodes) {
-    const seat = membership.find(other => other.nodeId === nodeId)
-    // Whether it is up does not matter: one that is no member does not know the leader, and so gets no lease.
-    if (seat?.role === 'voter' || diskId === noDisk) continue
-    changes.push({ kind: seat === undefined ? 'addLearner' : 'promote', member: { nodeId, diskId } })
-  }
-  return changes
 }

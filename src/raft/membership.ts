@@ -16,7 +16,7 @@ export interface Member {
   readonly diskId: DiskId
 }
 
-/** A learner gets the log and counts for nothing; it becomes a voter when it has caught up. */
+/** A learner gets the log and counts for nothing; it can become a voter when it has caught up. */
 export interface Seat extends Member {
   readonly role: 'voter' | 'learner'
 }
@@ -27,6 +27,7 @@ export type Membership = readonly Seat[]
 export type MembershipChange =
   | { readonly kind: 'addLearner'; readonly member: Member }
   | { readonly kind: 'promote'; readonly member: Member }
+  | { readonly kind: 'demote'; readonly member: Member }
   | { readonly kind: 'remove'; readonly member: Member }
 
 export function isSameMember(a: Member, b: Member): boolean {
@@ -88,6 +89,10 @@ export function changed(membership: Membership, { kind, member }: MembershipChan
     case 'promote':
       if (seat?.role !== 'learner') return null
       return membership.map(other => (other === seat ? { ...seat, role: 'voter' } : other))
+    case 'demote': {
+      if (seat?.role !== 'voter' || majorityOf(membership) === 1) return null
+      return membership.map(other => (other === seat ? { ...seat, role: 'learner' } : other))
+    }
     case 'remove': {
       const left = membership.filter(other => other !== seat)
       return seat !== null && left.some(other => other.role === 'voter') ? left : null

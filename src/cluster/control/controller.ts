@@ -31,6 +31,7 @@ import {
   unsealed,
 } from '../../chain/segment.ts'
 import type { Command } from '../commands.ts'
+import { hasStorageRole, mayStore, mayWrite } from '../eligibility.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 import { type LoadByNode, loadOf } from '../node-load.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
@@ -51,6 +52,8 @@ export interface ControllerSettings {
   readonly purgeMs: number
   /** A node that is down for longer than this is not waited for: its copies are made elsewhere. */
   readonly absenceMs: number
+  /** A voter that is down for longer than this is replaced. */
+  readonly voterAbsenceMs: number
   /** A copy that was ordered is given up after this and the time that its bytes may take, and ordered again. */
   readonly repairMs: number
   /** Copies on their way to one node at a time: by bytes (a single larger one still goes, alone) and by number; and in all. */
@@ -72,6 +75,7 @@ export const defaultControllerSettings: ControllerSettings = {
   rotationPauseMs: 5000,
   purgeMs: 2000,
   absenceMs: 10_000,
+  voterAbsenceMs: 30_000,
   repairMs: 10_000,
   repairBytesPerNodeMax: 512 << 20,
   repairsPerNodeMax: 32,
@@ -158,7 +162,8 @@ const nobody = () => false
 const everywhere = () => 'lasting' as const
 
 /** It is worth a change that it takes part: a node without room would soon be lost again. */
-const isWelcome = ({ isStaying, roomOf }: Round, nodeId: NodeId) => isStaying(nodeId) && roomOf(nodeId) === 'lasting'
+const isWelcome = ({ metadata, isStaying, roomOf }: Round, nodeId: NodeId) =>
+  isStaying(nodeId) && roomOf(nodeId) === 'lasting' && metadata.nodes.get(nodeId)?.state === 'active'
 
 /** Where a next segment goes, of nodes that stay. */
 function place(round: Round, wish: Pick<PlacementWish, 'partition' | 'reason' | 'preferred'>): Placement | null {
@@ -172,7 +177,9 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   const live = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true && isLive(grantor, nodeId)
   const isStaying = (nodeId: NodeId) => live(nodeId) && !isLeaving(nodeId)
   const loads = new Map(metadata.loads)
-  const withRoom = [...metadata.nodes.keys()].filter(id => isStaying(id) && roomOf(id) !== 'none').length
+  const withRoom = [...metadata.nodes.keys()].filter(
+    id => isStaying(id) && roomOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
+  ).length
   const view = { isLive: live, isStaying, roomOf, withRoom }
   const round: Round = { metadata, nowMs, wallMs, ...view, loads, orders: [] }
   forget(controller, nowMs)
@@ -350,11 +357,14 @@ function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Pl
   const isCopy = (nodeId: NodeId, diskId: string) =>
     segment.replicas.some(replica => replica.nodeId === nodeId && replica.diskId === diskId)
   const isNext = (nodeId: NodeId) => next.replicas.some(replica => replica.nodeId === nodeId)
-  const others = [...metadata.nodes].filter(([nodeId, { diskId }]) => isLive(nodeId) && !isCopy(nodeId, diskId))
+  const others = [...metadata.nodes].filter(
+    ([nodeId, node]) => isLive(nodeId) && hasStorageRole(node) && !isCopy(nodeId, node.diskId),
+  )
   const spares = others.map(([nodeId, { diskId, incarnation }]) => ({ nodeId, diskId, incarnation }))
   return spares.sort(
     (a, b) =>
       +isNext(b.nodeId) - +isNext(a.nodeId) ||
+      +mayStore(metadata.nodes.get(b.nodeId)) - +mayStore(metadata.nodes.get(a.nodeId)) ||
       loadOf(loads, a.nodeId).copies - loadOf(loads, b.nodeId).copies ||
       a.nodeId - b.nodeId,
   )
@@ -402,7 +412,7 @@ function leadBack(controller: Controller, round: Round): boolean {
       const [first] = assignment
       const segment = chain.at(-1)
       if (first === undefined || segment?.state !== 'open' || segment.writer === first) continue
-      if (!hasCopy(segment, first) || !isWelcome(round, first)) continue
+      if (!hasCopy(segment, first) || !isWelcome(round, first) || !mayWrite(round.metadata.nodes.get(first))) continue
       handOver(controller, round, { topicId: topic.id, index }, segment.writer, first)
       if (--left === 0) return true
     }
@@ -425,7 +435,9 @@ function handOver(controller: Controller, round: Round, partition: PartitionId, 
 /** One at a time: from a node that writes much to the one that writes least, if that helps. Whether there was one. */
 function balance(controller: Controller, round: Round): boolean {
   const writersOf = (nodeId: NodeId) => loadOf(round.loads, nodeId).writers
-  const able = [...round.metadata.nodes.keys()].filter(nodeId => isWelcome(round, nodeId))
+  const able = [...round.metadata.nodes.keys()].filter(
+    nodeId => isWelcome(round, nodeId) && mayWrite(round.metadata.nodes.get(nodeId)),
+  )
   const live = able.sort((a, b) => writersOf(b) - writersOf(a))
   const to = live.find(nodeId => writersOf(nodeId) === writersOf(live.at(-1) as NodeId))
   if (to === undefined) return false

@@ -242,6 +242,8 @@ export interface QuorumMember {
   /** Wall times as the leader knows them; of the leader itself, now. -1 where nothing is known. */
   readonly lastFetchMs: number
   readonly lastCaughtUpMs: number
+  /** Of an observer: the voters are enough, and it does not wait to become one. */
+  readonly staysLearner?: boolean
 }
 
 export interface Topic {

@@ -4,6 +4,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type Command, repairs } from '../../cluster/commands.ts'
+import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
@@ -154,10 +155,13 @@ function memberProblems(node: Member): ClusterProblem[] {
     // A node counts as up until its lease is over, and a new controller grants every node one. Its disk may be gone by then.
     const isReached = node.isLive(nodeId) && reached.get(nodeId) === known.diskId
     if (!isReached) say('NODE_UNREACHABLE', `has no connection to node ${self.nodeId}`)
-    const votes = membership.some(
-      seat => seat.nodeId === nodeId && seat.diskId === known.diskId && seat.role === 'voter',
-    )
-    if (!votes) say('NOT_VOTING', 'does not vote yet: the loss of another node could leave no majority')
+    if (!isSeated(metadata, membership, nodeId)) {
+      say('NOT_VOTING', 'does not vote yet: the loss of another node could leave no majority')
+    }
+  }
+  // A node that is up with a new disk was named above.
+  for (const nodeId of votersInTheWay(metadata, membership).filter(id => metadata.nodes.get(id)?.isUp !== true)) {
+    problems.push({ code: 'NOT_VOTING', message: `node ${nodeId} is gone, and still counts as a voter` })
   }
   return problems
 }

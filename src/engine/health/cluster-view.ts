@@ -26,8 +26,10 @@ import { isLostRange, lackOf, nothing, offsetsText, whyLacking } from './missing
 
 export interface NodeView extends ClusterNode, Counts {
   readonly isController: boolean
-  /** Of the metadata's Raft group; others learn, and vote later. */
+  /** Of the metadata quorum. */
   readonly isVoter: boolean
+  /** It is a learner, and the voters are enough without it. */
+  readonly staysLearner?: boolean
 }
 
 interface Counts {
@@ -100,7 +102,7 @@ export async function viewCurrentCluster(
 const mayBeOld = ({ code }: ClusterProblem) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND'
 
 /**
- * Why the next node must not be restarted yet, as far as that is up to this one; nothing when it has all its replicas and a vote. Other
+ * Why the next node must not be restarted yet, as far as that is up to this one; nothing when it has all its replicas, and a vote if it is to have one. Other
  * nodes that are down do not count: a whole cluster must be able to start without one.
  */
 export function whyNotCaughtUp(view: ClusterView, self: NodeId): ClusterProblem[] {
@@ -109,7 +111,8 @@ export function whyNotCaughtUp(view: ClusterView, self: NodeId): ClusterProblem[
   if (own === undefined || old.length > 0) return old
   const reasons: ClusterProblem[] = []
   if (own.behind > 0) reasons.push(catchingUp(self, own))
-  if (!own.isVoter) reasons.push({ code: 'NOT_VOTING', message: `node ${self} does not vote yet` })
+  if (!own.isVoter && own.staysLearner !== true)
+    reasons.push({ code: 'NOT_VOTING', message: `node ${self} does not vote yet` })
   // This node may be the one that is about to get them.
   const unplaced = `${countText(view.unplacedOpen, 'partition')} an open segment with fewer replicas than wanted`
   if (view.unplacedOpen > 0) reasons.push({ code: 'COPIES_MISSING', message: unplaced })
@@ -124,7 +127,8 @@ export function viewCluster(
   corruption: CorruptionReport = storage.health?.ownCorruption() ?? { segments: [], silent: [] },
 ): ClusterView {
   const nodes = storage.nodes()
-  const { leaderId, voters } = storage.quorum()
+  const { leaderId, voters, observers } = storage.quorum()
+  const learners = new Set(observers.filter(({ staysLearner }) => staysLearner === true).map(({ nodeId }) => nodeId))
   const survey = new Survey(nodes, affectedMax, corruption.segments)
   for (const topic of topics) survey.add(topic, storage.health?.replicasDue(topic) ?? 0)
   const ofMembers = storage.health?.findings() ?? { problems: [], notes: [] }
@@ -148,6 +152,7 @@ export function viewCluster(
       isVoter: voters.some(
         seat => seat.nodeId === node.nodeId && seat.directoryId === (node.diskId ?? seat.directoryId),
       ),
+      ...(learners.has(node.nodeId) ? { staysLearner: true } : {}),
       ...(survey.counts.get(node.nodeId) as Counts),
     })),
     partitions: survey.partitions,

@@ -13,7 +13,7 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { Node } from '../../node/node.ts'
-import { isVoter, majorityOf } from '../../raft/membership.ts'
+import { isVoter, majorityOf, seatOf } from '../../raft/membership.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import {
@@ -71,7 +71,7 @@ export class Recovery implements RecoveryService {
   /** Whether this node knows the cluster's users and ACLs: one that is new has none, and would allow everything. */
   get canAuthorize(): boolean {
     const { raft, peer } = this.#parts.node()
-    return isVoter(raft.membership, peer)
+    return seatOf(raft.membership, peer) !== null
   }
 
   survey({ segments, unknownFrom }: SurveyRequest): Survey {
@@ -168,7 +168,7 @@ export class Recovery implements RecoveryService {
       leaderEpoch,
       nowMs,
     }
-    // The controller promotes the others when they have caught up.
+    // The controller promotes as many of the others as are needed, when they have caught up.
     const membership = survivors
       .map(
         ({ nodeId, diskId }) => ({ nodeId, diskId, role: nodeId === response.source ? 'voter' : 'learner' }) as const,

@@ -283,7 +283,7 @@ class Chaos {
       this.#feed(node, {
         type: 'changeMembership',
         token,
-        change: { kind: 'remove', member: this.#prng.pick(membership) },
+        change: { kind: token % 2 === 0 ? 'remove' : 'demote', member: this.#prng.pick(membership) },
       })
     }
   }

@@ -63,12 +63,15 @@ export const commands: Readonly<Record<string, Command>> = {
     cluster.feed(Number(nodeId), { type: 'transfer', to: Number(to) as NodeId })
   },
 
-  /** add-learner LEADER NODE [DISK], and promote, and remove. */
+  /** add-learner LEADER NODE [DISK], and promote, demote and remove. */
   'add-learner'(cluster, words) {
     change(cluster, 'addLearner', words)
   },
   promote(cluster, words) {
     change(cluster, 'promote', words)
+  },
+  demote(cluster, words) {
+    change(cluster, 'demote', words)
   },
   remove(cluster, words) {
     change(cluster, 'remove', words)

@@ -2,12 +2,16 @@
  * Faults at random, each of a kind that the protocols must survive, at gaps that the seed draws. It never destroys more than
  * they promise to survive: a disk is wiped only while every record and every vote has enough copies elsewhere.
  */
+
 import type { NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { Segment } from '../../chain/segment.ts'
+import { isSeated } from '../../cluster/control/voters.ts'
+import type { Seat } from '../../raft/membership.ts'
 import type { Cluster } from './cluster.ts'
 import { calmDisk } from './disk.ts'
 import { calmNetwork } from './network.ts'
+import type { SimNode } from './node.ts'
 
 export type Trouble =
   | 'crash'
@@ -222,10 +226,14 @@ function isVoteSpare(cluster: Cluster, nodeId: NodeId): boolean {
   const isWhole = cluster.hosts.every(host => {
     const seat = leader.membership.find(member => member.nodeId === host.nodeId)
     const identity = host.disk.durable.identity
-    return seat?.role === 'voter' && identity?.diskId === seat.diskId && identity.confirmed > 0
+    return seat !== undefined && identity?.diskId === seat.diskId && identity.confirmed > 0 && isSeatedAt(leader, seat)
   })
   return isWhole && leader.isMembershipCommitted && cluster.host(nodeId).node !== null
 }
+
+const isSeatedAt = ({ metadata, membership }: SimNode, { nodeId, role }: Seat) =>
+  role === 'voter' ||
+  (membership.filter(seat => seat.role === 'voter').length >= 3 && isSeated(metadata, membership, nodeId))
 
 function areCopiesSpare(cluster: Cluster, nodeId: NodeId): boolean {
   // A segment of one copy may be placed on this very disk by a command that is under way.

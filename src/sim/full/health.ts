@@ -111,6 +111,9 @@ export class Health {
 
   #whyNoQuorum(): string | null {
     const [newest] = this.#cluster.engines.map(({ raft }) => raft).sort((a, b) => b.commit - a.commit)
+    // No quorum of two nodes survives the loss of either; `cluster recover` then keeps their records.
+    if ([...(this.#cluster.metadata?.nodes.values() ?? [])].filter(({ state }) => state !== 'lost').length < 3)
+      return null
     const voters = newest?.membership.filter(({ role }) => role === 'voter') ?? []
     const there = voters.filter(voter => this.#hasDisk(voter))
     if (2 * (there.length - 1) > voters.length) return null

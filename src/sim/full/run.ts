@@ -3,6 +3,7 @@
  * everything is read and held against what the clients were told, by the oracle of the cluster simulation.
  */
 
+import { isQuorumComplete } from '../../engine/quorum.ts'
 import { type Clients, startClients } from '../cores/clients.ts'
 import { History, type HistoryEvent } from '../cores/history.ts'
 import { Oracle } from '../cores/oracle.ts'
@@ -83,7 +84,7 @@ export class NodesRun extends NodesCluster {
       this.machine(nodeId).start()
     }
     const isComplete = () =>
-      this.engines.filter(engine => engine.quorum().voters.length === nodeIds.length).length === nodeIds.length
+      this.engines.filter(engine => isQuorumComplete(engine.quorum(), nodeIds.length)).length === nodeIds.length
     if (!(await this.until(isComplete, startLimitMs))) {
       return this.broken('no start', 'the cluster did not come together')
     }

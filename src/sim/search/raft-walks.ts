@@ -29,7 +29,7 @@ const anybody: RaftConfiguration = {
   begin: () => ({ nodes: [...firstThree(), ...strangers()] }),
   budgets: { crash: 4, propose: 3, heartbeat: 6, read: 2, snapshot: 3, transfer: 2, change: 6, depose: 1 },
   changes: [1, 2, 3, 4, 5].flatMap(id =>
-    (['addLearner', 'promote', 'remove'] as const).map(kind => ({ kind, member: memberOf(id) })),
+    (['addLearner', 'promote', 'demote', 'remove'] as const).map(kind => ({ kind, member: memberOf(id) })),
   ),
   termMax: 8,
   preVote: 'granted',

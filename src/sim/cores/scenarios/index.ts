@@ -22,6 +22,7 @@
  *     17  power losses, rolling restarts                             wholes (a node id that comes back: disks)
  *         new clusters, nodes that leave in good order               comings
  *         partitions that are sent to other nodes                    moves
+ *         voters that are replaced, and learners                     voters
  *         history that lies in an object store                       archives
  *
  * Where a node's scenarios are named, the interleaving is about a real file system, which simulated nodes of a cluster do not
@@ -48,6 +49,7 @@ import { silences } from './silences.ts'
 import { sizes } from './sizes.ts'
 import { slownesses } from './slowness.ts'
 import { storm } from './storm.ts'
+import { voterStories } from './voters.ts'
 import { wholes } from './wholes.ts'
 import { zombies } from './zombies.ts'
 
@@ -73,5 +75,6 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...wholes,
   ...comings,
   ...moves,
+  ...voterStories,
   ...archives,
 ]

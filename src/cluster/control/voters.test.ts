@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { NodeId } from '../../base/ids.ts'
+import { Prng } from '../../base/prng.ts'
+import { changed, type Membership, majorityOf } from '../../raft/membership.ts'
+import { disk, node, TestCluster } from '../cluster.test-kit.ts'
+import { elastic } from '../commands.ts'
+import type { Node } from '../metadata.ts'
+import { isSeated, mustKeepSeat, nextQuorumStep, votersInTheWay } from './voters.ts'
+
+/** Node 1 founds it and leads. Every step succeeds at once. */
+class Quorum {
+  readonly cluster = new TestCluster()
+  readonly absent = new Set<number>()
+  membership: Membership = [{ nodeId: node(1), diskId: disk(0xd1), role: 'voter' }]
+  leader = node(1)
+
+  constructor(racks: readonly string[], level = elastic) {
+    this.cluster.withNodes(...racks)
+    this.cluster.apply({ do: 'setFeatureLevel', level })
+  }
+
+  get voters(): number[] {
+    return this.membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId)
+  }
+
+  set(nodeId: number, fields: Partial<Node>): void {
+    const { nodes } = this.cluster.metadata
+    nodes.set(node(nodeId), { ...(nodes.get(node(nodeId)) as Node), ...fields })
+  }
+
+  remove(nodeId: number): void {
+    this.cluster.apply({ do: 'removeNode', nodeId: node(nodeId), incarnation: 1 })
+  }
+
+  /** The steps until there is nothing to do. */
+  settle(stepsMax = 40): string[] {
+    const { metadata, dead } = this.cluster
+    const isAbsent = (nodeId: NodeId) => this.absent.has(nodeId)
+    const isLive = (nodeId: NodeId) => !dead.has(nodeId) && !isAbsent(nodeId)
+    const steps: string[] = []
+    while (steps.length < stepsMax) {
+      const step = nextQuorumStep({ metadata, membership: this.membership, leader: this.leader, isLive, isAbsent })
+      if (step.do === 'transfer') {
+        this.leader = step.successors[0] as NodeId
+        steps.push(`transfer ${this.leader}`)
+        continue
+      }
+      const [change] = step.choices
+      if (change === undefined) break
+      this.membership = changed(this.membership, change) as Membership
+      steps.push(`${change.kind} ${change.member.nodeId}`)
+      assert.ok(this.voters.includes(this.leader), `the leader votes: ${steps}`)
+      assert.ok((this.voters as NodeId[]).filter(isLive).length >= majorityOf(this.membership), `a majority: ${steps}`)
+    }
+    return steps
+  }
+}
+
+function settled(nodes: number | readonly string[], level?: number): Quorum {
+  const quorum = new Quorum(typeof nodes === 'number' ? Array(nodes).fill('') : nodes, level)
+  quorum.settle()
+  return quorum
+}
+
+describe('the voters', () => {
+  it('are one, three or five, and all other nodes are learners', () => {
+    const quorums = [1, 2, 3, 4, 5, 6, 9].map(nodes => settled(nodes))
+    assert.deepEqual(
+      quorums.map(({ voters, membership }) => `${voters.length} of ${membership.length}`),
+      ['1 of 1', '1 of 2', '3 of 3', '3 of 4', '5 of 5', '5 of 6', '5 of 9'],
+    )
+  })
+
+  it('are all nodes until the feature level is raised', () => {
+    assert.equal(settled(2, elastic - 1).voters.length, 2)
+    const quorum = settled(7, elastic - 1)
+    assert.equal(quorum.voters.length, 7)
+    quorum.cluster.apply({ do: 'setFeatureLevel', level: elastic })
+    assert.deepEqual(quorum.settle(), ['demote 7', 'demote 6'])
+  })
+
+  it('stay one until two more nodes are up', () => {
+    const quorum = new Quorum(['', '', ''])
+    quorum.cluster.dead.add(3)
+    assert.deepEqual(quorum.settle(), ['addLearner 2', 'addLearner 3'])
+    quorum.cluster.dead.clear()
+    assert.deepEqual(quorum.settle(), ['promote 2', 'promote 3'])
+  })
+
+  it('are spread over racks, then over machines', () => {
+    const quorum = settled(['a', 'a', 'b'])
+    quorum.cluster.start(4, 'c')
+    assert.deepEqual(quorum.settle(), ['addLearner 4', 'promote 4', 'demote 2'])
+    const shards = settled(3)
+    shards.cluster.hosts.set(4, 'b.example')
+    shards.cluster.start(4)
+    assert.deepEqual(shards.settle(), ['addLearner 4', 'promote 4', 'demote 3'])
+  })
+
+  it('are nodes that store records, where there are enough', () => {
+    const quorum = new Quorum(Array(6).fill(''))
+    for (const nodeId of [1, 2, 3]) quorum.set(nodeId, { role: 'broker' })
+    quorum.settle()
+    assert.deepEqual(quorum.voters, [4, 5, 6])
+  })
+
+  it('replace one that is absent, and not one that is down for a moment', () => {
+    const quorum = settled(4)
+    quorum.cluster.dead.add(2)
+    assert.deepEqual(quorum.settle(), [])
+    quorum.absent.add(2)
+    assert.deepEqual(quorum.settle(), ['promote 4', 'demote 2'])
+  })
+
+  it('replace a leader that drains after it has handed over', () => {
+    const quorum = settled(4)
+    quorum.set(1, { state: 'draining' })
+    assert.deepEqual(quorum.settle(), ['transfer 2', 'promote 4', 'demote 1'])
+  })
+
+  it('demote the voter that dies after a promotion, and not the one that was to go', () => {
+    const quorum = settled(4)
+    quorum.set(3, { state: 'draining' })
+    assert.deepEqual(quorum.settle(1), ['promote 4'])
+    quorum.cluster.dead.add(2)
+    assert.deepEqual(quorum.settle(), ['demote 2'])
+    quorum.cluster.dead.clear()
+    assert.deepEqual(quorum.settle(), ['promote 2', 'demote 3'])
+  })
+
+  it('shrink to one as nodes drain and are removed, and a removed node has no seat', () => {
+    const quorum = settled(6)
+    const sizes = [1, 2, 3, 4, 5].map(nodeId => {
+      quorum.set(nodeId, { state: 'draining' })
+      quorum.settle()
+      assert.ok(!mustKeepSeat(quorum.cluster.metadata, quorum.membership, quorum.leader, node(nodeId)))
+      quorum.remove(nodeId)
+      quorum.settle()
+      return `${quorum.voters.length} of ${quorum.membership.length}`
+    })
+    assert.deepEqual(sizes, ['5 of 5', '3 of 4', '3 of 3', '1 of 2', '1 of 1'])
+  })
+
+  it('settle as three or five live nodes after any events', () => {
+    for (let seed = 1; seed <= 100; seed++) {
+      const prng = new Prng(seed)
+      const quorum = settled(Array.from({ length: prng.between(5, 10) }, () => prng.pick(['a', 'b', 'c'])))
+      const ids = quorum.membership.map(({ nodeId }) => nodeId)
+      for (let event = 0; event < 10; event++) {
+        const nodeId = prng.pick(ids)
+        if (prng.chance(0.5)) quorum.set(nodeId, { state: prng.pick(['active', 'draining'] as const) })
+        else if (!quorum.absent.delete(nodeId) && nodeId !== quorum.leader && quorum.absent.size < 2) {
+          quorum.absent.add(nodeId)
+        }
+        assert.ok(quorum.settle().length < 12, `seed ${seed}`)
+        assert.ok([3, 5].includes(quorum.voters.length), `seed ${seed}`)
+        assert.ok(!quorum.voters.some(voter => quorum.absent.has(voter)), `seed ${seed}`)
+      }
+    }
+  })
+})
+
+describe('health', () => {
+  it('accepts a learner only beside enough voters', () => {
+    const quorum = settled(4)
+    const { metadata } = quorum.cluster
+    const seated = () => [1, 2, 3, 4].filter(nodeId => isSeated(metadata, quorum.membership, node(nodeId)))
+    assert.deepEqual(seated(), [1, 2, 3, 4])
+    quorum.cluster.wipe(2)
+    assert.deepEqual([seated(), votersInTheWay(metadata, quorum.membership)], [[1, 3], [2]])
+    quorum.settle()
+    assert.deepEqual([seated(), votersInTheWay(metadata, quorum.membership)], [[1, 2, 3, 4], []])
+  })
+})
