@@ -57,7 +57,8 @@ export function evictCaches(turn: Turn, state: PartitionState, record: Partition
     const local = chain.segments.get(id) as LocalSegment
     const segment = segmentRecord(chain, state.id, id)
     if (segment?.state !== 'sealed' || ((segment.complete ?? []).length === 0 && !needsNoReplica(segment))) continue
-    const isRecent = segment === record.chain.at(-2) && state.writing !== null && local.standing === 'clean'
+    const isSound = local.standing === 'clean' && turn.store.checks?.isAvoided(id) !== true
+    const isRecent = segment === record.chain.at(-2) && state.writing !== null && isSound
     if (!isRecent || chain.full.includes(chain.self.nodeId)) dropCopy(turn, local)
   }
 }

@@ -2,6 +2,7 @@
  * Which work a node may be given, by its record. Placement, repair, the balancer and the choice of voters all ask here. Whether the
  * node is alive, or has free space, is a separate question. A node without a record gets no work.
  */
+import type { NodeId } from '../base/ids.ts'
 import type { Node } from './metadata.ts'
 
 type Known = Pick<Node, 'state' | 'role'> | undefined
@@ -15,6 +16,9 @@ export const hasBrokerRole = (node: Pick<Node, 'role'> | undefined): boolean =>
 /** Counts towards the replication factors that the cluster can have. */
 export const hasStorageRole = (node: Pick<Node, 'role'> | undefined): boolean =>
   node !== undefined && node.role !== 'broker'
+
+export const storageNodeIds = (nodes: ReadonlyMap<NodeId, Pick<Node, 'role'>>): NodeId[] =>
+  [...nodes.keys()].filter(nodeId => hasStorageRole(nodes.get(nodeId)))
 
 /** May become the writer of a segment, and so a leader or a coordinator for clients. */
 export const mayWrite = (node: Known): boolean => isActive(node) && hasBrokerRole(node)

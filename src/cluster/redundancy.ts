@@ -17,6 +17,7 @@ import {
 } from '../chain/segment.ts'
 import { moveOf } from './assignment.ts'
 import { isLost, type RegisteredNode } from './chain-changes.ts'
+import { storageNodeIds } from './eligibility.ts'
 
 export type NodeStates = ReadonlyMap<NodeId, RegisteredNode & { readonly isUp: boolean }>
 
@@ -221,7 +222,7 @@ class Tally {
 
   /** The nodes that are assigned or that had it; then those that are down; and all others, where each of them is needed. */
   #whoLacks({ replicas }: Segment, holders: readonly NodeId[], missing: number): NodeId[] {
-    const others = [...this.#nodes.keys()].filter(nodeId => !holders.includes(nodeId))
+    const others = storageNodeIds(this.#nodes).filter(nodeId => !holders.includes(nodeId))
     if (others.length <= missing) return others
     const down = others.filter(nodeId => this.#nodes.get(nodeId)?.isUp === false)
     const meant = new Set([...this.#record.assignment, ...replicas.map(({ nodeId }) => nodeId), ...down])

@@ -5,7 +5,9 @@
  * The value is worked out by whoever proposes a topic's replication, and travels in the command. The metadata's state machine knows nothing of
  * the default, so nodes of earlier releases apply the same commands to the same state, and obey the value too.
  */
+
 import type { ReplicationConfig } from '../chain/segment.ts'
+import { storageNodeIds } from '../cluster/eligibility.ts'
 import { replicationOf } from '../cluster/replication.ts'
 import type { Node } from '../node/node.ts'
 import type { TopicSettings } from './topic-settings.ts'
@@ -43,23 +45,24 @@ export function replicationFor(
 }
 
 export interface ClusterSize {
-  /** Up or not. */
+  /** Those that may hold replicas, up or not. */
   readonly nodes: number
   readonly isStandalone: boolean
 }
 
 export function clusterSizeOf({ metadata, others }: Pick<Node, 'metadata' | 'others'>): ClusterSize {
-  return { nodes: metadata.nodes.size, isStandalone: others.length === 0 }
+  return { nodes: storageNodeIds(metadata.nodes).length, isStandalone: others.length === 0 }
 }
 
-/** How many nodes a cluster has, and how many of them could take a new segment. */
+/** How many nodes of a cluster may hold replicas, and how many of them could take a new segment. */
 export interface Members {
   readonly all: number
   readonly live: () => number
 }
 
 export function membersOf({ metadata: { nodes }, isStaying }: Pick<Node, 'metadata' | 'isStaying'>): Members {
-  return { all: nodes.size, live: () => [...nodes.keys()].filter(isStaying).length }
+  const all = storageNodeIds(nodes)
+  return { all: all.length, live: () => all.filter(isStaying).length }
 }
 
 /**

@@ -274,7 +274,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   async #start(cluster: ClusterPart): Promise<void> {
-    const { network, nodeIds, rack } = cluster
+    const { network, nodeIds, rack, role } = cluster
     const { segmentWriter } = this.#topics.settingsOf()
     const leadsBack = this.#settings.leadersGoBack ?? true
     const settings = { ...cluster.settings, controller: { ...cluster.settings.controller, segmentWriter, leadsBack } }
@@ -329,7 +329,7 @@ export class Engine implements Storage, AsyncDisposable {
           onHalt: (sentence, cause) => this.#halt(sentence, cause),
         },
       },
-      { ...boot, settings, raft: restored, initialMembership, nodeIds, addresses: this.#addresses, rack },
+      { ...boot, settings, raft: restored, initialMembership, nodeIds, addresses: this.#addresses, rack, role },
     )
     const known = knownAtStart(restored, this.node.raft.membership)
     await recoverCopies(this.#copies, { store: this.#store, self, ...known })

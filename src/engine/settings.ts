@@ -1,8 +1,10 @@
 /** What a storage engine is opened with, and the sizes of its log. */
+
 import type { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { InvariantViolation } from '../base/invariant.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
+import type { NodeRole } from '../cluster/record-tables.ts'
 import type { CompactionSettings, ScrubSettings } from '../config/compaction-settings.ts'
 import type { ArchiveSettings } from '../config/tiering-settings.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
@@ -113,5 +115,7 @@ export interface ClusterPart {
   /** Every node that there may be. */
   readonly nodeIds: () => readonly NodeId[]
   readonly rack: string
+  /** Left out for both. */
+  readonly role?: NodeRole | undefined
   readonly settings: NodeSettings
 }

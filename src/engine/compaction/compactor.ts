@@ -1,5 +1,5 @@
 /**
- * The worker of log compaction. One partition at a time, the dirtiest of those that this node leads and that are due, is written anew
+ * The worker of log compaction. One partition at a time, the dirtiest of those that are this node's (`cluster/compacting-node.ts`) and due, is written anew
  * beside what there is (`log/compaction/`), and the metadata is told to put the new segments in the place of the old:
  *
  *     takeSegmentId → files written and synced → replaceSealed → the old files go, after file.delete.delay.ms
@@ -9,21 +9,29 @@
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
-import type { PartitionId, Partition as PartitionRecord, Replica } from '../../chain/segment.ts'
+import {
+  isReplica,
+  type PartitionId,
+  type Partition as PartitionRecord,
+  type Replica,
+  writesToCache,
+} from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Timer } from '../../io/clock.ts'
+import type { LastOfProducer } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import { type Made, runRound, Unwanted } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
+import { newestBatch } from '../../log/producers.ts'
 import type { Node } from '../../node/node.ts'
 import type { StoredCopies } from '../../node/stored-copies.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { OtherCopies, PartitionStore, Topic } from '../api/storage.ts'
-import { prospectOf } from './planner.ts'
+import { compactsHere, type PlannerParts, prospectOf } from './planner.ts'
 import { ReceivedCopies } from './replica-receiver.ts'
 import { GivenCopies } from './replica-sender.ts'
 
@@ -160,7 +168,8 @@ export class Compactor {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
         const id = { topicId: topic.id, index: partition.index }
-        if ((this.#postponed.get(keyOf(id)) ?? 0) > nowMs || !partition.isReady) continue
+        if ((this.#postponed.get(keyOf(id)) ?? 0) > nowMs) continue
+        if (!partition.isReady && !compactsHere(this.#planning, partition, id)) continue
         const plan = await this.#planOf(topic, partition, id).catch(error =>
           this.#leave({ topic, partition, id }, error),
         )
@@ -173,9 +182,8 @@ export class Compactor {
 
   /** Null where no round is due, or where it cannot begin: each reason for that is logged once. */
   async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
-    const { store, copies, node, onEvent } = this.#parts
-    const parts = { clock: store.io.clock, node: node(), copies }
-    const { plan, obstacle: why, againMs } = await prospectOf(parts, topic.settings, partition, id)
+    const { onEvent } = this.#parts
+    const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id)
     if (plan === null) this.#againMs = Math.min(this.#againMs, againMs)
     if (why === null) this.#obstacles.delete(partition)
     else if (this.#obstacles.get(partition) !== why) {
@@ -183,6 +191,22 @@ export class Compactor {
       onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
     }
     return plan
+  }
+
+  get #planning(): PlannerParts {
+    const { store, copies, node } = this.#parts
+    return { clock: store.io.clock, node: node(), copies }
+  }
+
+  /** A replica's core forgets them at a restart; its log does not. */
+  #producersOf(partition: PartitionStore, id: PartitionId): LastOfProducer[] {
+    if (partition.isReady)
+      return partition.producers().map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end }))
+    const open = this.#parts.node().metadata.partition(id)?.chain.at(-1)
+    const stored = open === undefined ? undefined : this.#parts.copies.find(open.id)
+    const known = stored?.log.producersOf(stored.copy)
+    if (known == null) throw new Unwanted()
+    return known.map(one => ({ producerId: one.producerId, epoch: one.epoch, end: newestBatch(one)?.end ?? null }))
   }
 
   async #compact(candidate: Candidate): Promise<void> {
@@ -199,12 +223,10 @@ export class Compactor {
         indexIntervalBytes,
         deleteRetentionMs,
         abortedIn: (from, to) => partition.abortedIn(from, to),
-        producers: partition
-          .producers()
-          .map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end })),
-        check: () => this.#check(partition),
+        producers: this.#producersOf(partition, id),
+        check: () => this.#check(partition, id),
         takeId: () => this.#takeId(plan, segmentBytes),
-        replace: made => this.#replace(id, made, () => this.#check(partition)),
+        replace: made => this.#replace(id, made, () => this.#check(partition, id)),
         discard: segment => this.#discard(id, segment),
       })
       const { rounds, segments, records, bytes } = this.counts
@@ -254,9 +276,13 @@ export class Compactor {
     this.#postponed.set(keyOf(id), this.#parts.store.io.clock.monotonicMs() + delayMs)
   }
 
-  #check(partition: PartitionStore): void {
+  #check(partition: PartitionStore, id: PartitionId): void {
     if (this.#isClosed) throw new TidelogError('CLOSED', 'compaction stops with the node')
-    if (!partition.isReady) throw new Unwanted()
+    const record = this.#parts.node().metadata.partition(id)
+    const open = record?.chain.at(-1)
+    // A round outlives rolls, though a replica hears of the next segment a moment after the metadata.
+    const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#parts.node().peer)
+    if (!partition.isReady && !goesOn) throw new Unwanted()
   }
 
   async #takeId({ segments }: Plan, segmentBytes: number): Promise<SegmentId> {
@@ -343,7 +369,10 @@ export class Compactor {
     if (old.some(id => this.#parts.copies.checks?.isAvoided(id) === true)) return false
     const topic = this.#parts.topics().find(one => one.id === topicId)
     const partition = topic?.partitions[index]
-    const knowsProducers = partition?.isReady === true && partition.lastStableOffset !== null
+    const knowsProducers =
+      partition !== undefined &&
+      compactsHere(this.#planning, partition, { topicId, index }) &&
+      partition.lastStableOffset !== null
     if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
     return (
       topic?.settings.compacts === true &&

@@ -3,7 +3,14 @@
  * when it reaches `max.compaction.lag.ms`, and segments that this node lacks are repaired to it.
  */
 import type { Offset } from '../../base/ids.ts'
-import { isGivenUp, type PartitionId, type Partition as PartitionRecord, type Segment } from '../../chain/segment.ts'
+import {
+  isGivenUp,
+  type PartitionId,
+  type Partition as PartitionRecord,
+  type Segment,
+  writesToCache,
+} from '../../chain/segment.ts'
+import { compactingNode } from '../../cluster/compacting-node.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Clock, mayDeleteByAge } from '../../io/clock.ts'
 import { type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
@@ -31,6 +38,16 @@ export interface Prospect {
 const fetchesMax = 4
 const never = Number.POSITIVE_INFINITY
 
+/** Whether this node is the one that compacts the partition, and knows enough of its producers for that. */
+export function compactsHere({ node, copies }: PlannerParts, partition: PartitionStore, id: PartitionId): boolean {
+  const record = node.metadata.partition(id)
+  const open = record?.chain.at(-1)
+  if (record === null || open === undefined) return false
+  if (!writesToCache(open)) return partition.isReady
+  const knowsProducers = open.state === 'open' && copies.find(open.id)?.copy.producers != null
+  return knowsProducers && node.chain?.isCurrent === true && compactingNode(node.metadata, record) === node.peer.nodeId
+}
+
 export async function prospectOf(
   parts: PlannerParts,
   settings: TopicSettings,
@@ -44,6 +61,8 @@ export async function prospectOf(
   const nothing = { plan: null, obstacle: null }
   if (record === null || lastStableOffset === null) return { ...nothing, againMs: maxLagMs }
   const rollMs = rollInTime(parts, id, record, maxLagMs)
+  // A leader without a replica only rolls.
+  if (!compactsHere(parts, partition, id)) return { ...nothing, againMs: rollMs }
   // min.compaction.lag.ms protects records by their age.
   if (minLagMs > 0 && !mayDeleteByAge(clock)) return { ...nothing, againMs: rollMs }
   // The operator has accepted that their records are gone, so no tombstone has anything to delete there.

@@ -272,6 +272,11 @@ export class Integrity implements ReplicaChecks, RepairService {
     const sources = this.#sourcesOf(found, segment)
     if (!sources.exist) throw new TidelogError('REFUSED', 'the segment has no other replica')
     if (segment.end === null) return sources.askForRoll()
+    // A cache copy is not repaired. The next change of the record evicts it, and a roll is one.
+    if (found.copy?.isCache === true && !isReplica(segment, node().peer)) {
+      node().partitions.roll(found.partition, 'replicas wanted')
+      return
+    }
     if (found.copy === null && this.#isComplete(found.id)) return this.#end(found, true)
     await this.#markIncomplete(found, segment)
     if (found.copy === null) {

@@ -106,6 +106,7 @@ export class SimDisk {
     this.#isHeld = false
     this.#late = null
     this.#waiting = []
+    this.durable.dropCaches()
     this.written = this.durable.copy()
   }
 

@@ -32,6 +32,7 @@ export class SegmentImage {
   readonly partition: PartitionId
   readonly id: SegmentId
   readonly base: Offset
+  readonly isCache: boolean
   epoch: number
   fenceEpoch: number
   producersAtBase: readonly ProducerState[] | null
@@ -44,6 +45,7 @@ export class SegmentImage {
     this.partition = open.partition
     this.id = open.segment
     this.base = open.base
+    this.isCache = open.isCache === true
     this.epoch = open.epoch
     this.fenceEpoch = 0
     this.producersAtBase = open.producers
@@ -162,6 +164,11 @@ export class DiskImage {
       // A log that does not know them is asked.
       producers: image.id % 2 === 0 ? null : producersBehind(image.producersAtBase, image.batches, 0),
     }))
+  }
+
+  /** Cache copies end with their process. */
+  dropCaches(): void {
+    for (const [id, { isCache }] of this.segments) if (isCache) this.segments.delete(id)
   }
 
   copy(): DiskImage {

@@ -103,6 +103,7 @@ export class SimNode implements DiskUser {
       nodeIds: () => world.nodeIds,
       addresses: [],
       rack: '',
+      role: tuning.roles?.[host.nodeId - 1],
       wasClean: false,
     })
     this.#store.onLoaded = segment => this.node.loaded(segment)

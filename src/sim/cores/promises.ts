@@ -38,6 +38,8 @@ const lastIndexOf = ({ entries, snapshot }: DiskImage): number => entries.at(-1)
 export function whyUnkeptChain({ durable, written }: SimDisk, message: ChainMessage): string | null {
   if (message.type !== 'ack' && message.type !== 'recoveryAck' && message.type !== 'fenceReply') return null
   const image = written.segments.get(message.segment)
+  const isRefusal = message.type === 'fenceReply' && message.standing === 'stranger'
+  if (image?.isCache === true && !isRefusal) return `it vouches for its cache copy of segment ${message.segment}`
   if (image === undefined || image.sealedEnd !== null) return null
   const kept = durable.segments.get(message.segment)
   const what = `segment ${message.segment}`

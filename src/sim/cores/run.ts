@@ -266,7 +266,9 @@ function astray(cluster: Cluster, given: ReadonlySet<number>): string[] {
     if (elsewhere.length > 0)
       return elsewhere.map(({ id, replicas }) => `${meant}: ${id} is on ${replicas.map(r => r.nodeId)}`)
     const { writer } = cluster.openSegment(index)
-    return cluster.tuning.rotates || writer === assignment[0] ? [] : [`${meant}: node ${writer} writes`]
+    const { rotates, roles } = cluster.tuning
+    const isFree = rotates || roles?.[(assignment[0] as number) - 1] === 'storage'
+    return isFree || writer === assignment[0] ? [] : [`${meant}: node ${writer} writes`]
   })
 }
 

@@ -3,10 +3,13 @@ import type { SegmentLimits } from '../../chain/events.ts'
 import type { ChainSettings } from '../../chain/settings.ts'
 import type { ControllerSettings } from '../../cluster/control/controller.ts'
 import type { LivenessSettings } from '../../cluster/control/liveness.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 
 export interface ClusterTuning {
   readonly nodes: number
+  /** Of each node, from node 1 on. Left out where all have both roles. */
+  readonly roles?: readonly NodeRole[]
   /** The first members of Raft: all nodes, or one that lets the others in. */
   readonly founders: 'all' | 'one'
   readonly partitions: number

@@ -348,6 +348,9 @@ export class Witness {
   // ── nodes, as they act
 
   onChainStart(node: SimNode, restored: readonly RestoredSegment[]): void {
+    if (restored.length > 0 && this.reference.nodes.get(node.host.nodeId)?.role === 'broker') {
+      this.report('cache outlives a start', `broker ${node.host.nodeId} begins with segment ${restored[0]?.segment}`)
+    }
     for (const { segment, fenceEpoch } of restored) {
       const known = this.#fences.get(`${node.member.diskId}/${segment}`) ?? 0
       if (fenceEpoch < known) {
@@ -420,7 +423,11 @@ export class Witness {
     const segment = state?.writing ?? null
     if (chain === null || this.#isCommitted(key, segment, end)) return
     const held = segment === null ? undefined : host.disk.durable.segments.get(segment)
-    if (segment !== null && (held === undefined || held.end < end)) {
+    const record = segment === null ? null : this.#record(key, segment)
+    if (segment !== null && host.disk.written.segments.get(segment)?.isCache === true) {
+      if (record !== null && record.end === null && this.#copiesBelow(record, end) === 0)
+        this.report('told before durable', `${key}: node ${host.nodeId} acknowledges ${end}, which no replica has`)
+    } else if (segment !== null && (held === undefined || held.end < end)) {
       this.report('told before durable', `${key}: node ${host.nodeId} acknowledges ${end}; its disk has ${held?.end}`)
     }
     if (host.clock.monotonicMs >= chain.leaseUntilMs) {
@@ -506,7 +513,7 @@ export class Witness {
 
   #noteWritten(node: SimNode, { segment, batch }: Extract<ChainRecord, { kind: 'batch' }>): void {
     const image = node.host.disk.durable.segments.get(segment)
-    if (image === undefined) return
+    if (image === undefined || image.isCache) return
     const key = partitionKey(image.partition)
     if (batch.end > (this.#written.get(key) ?? 0)) this.#written.set(key, batch.end)
   }

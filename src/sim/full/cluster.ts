@@ -66,6 +66,7 @@ export class NodesCluster {
     this.links = new Links(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
     this.bucket = hasStore ? this.#newBucket() : null
     for (const nodeId of nodeIds) this.#machines.set(nodeId, this.#newMachine(nodeId))
+    for (const [i, role] of (this.plan.roles ?? []).entries()) this.machine(i + 1).role = role
   }
 
   #newMachine(nodeId: NodeId): Machine {

@@ -2,11 +2,13 @@
  * A machine with a whole node on it, most of the time: production's broker, engine, copies and journal, on a simulated disk. It lives from
  * a start to its end; what a later life has of it is what the disk kept.
  */
+
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { loadIdentity, type NodeIdentity, ofOlderState, saveIdentity } from '../../cluster/identity.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
@@ -63,6 +65,8 @@ export class Machine {
   skewMs = 0
   /** Its `--rack`, from the next start on. */
   rack = ''
+  /** Its `--roles`, from the next start on. */
+  role: NodeRole = 'both'
   /** It starts standalone, without `--peers`. */
   isAlone = false
   /** Files that the simulator has corrupted, until they are repaired. */
@@ -218,8 +222,8 @@ export class Machine {
     const identity = (await loadIdentity(life.disk)) as NodeIdentity
     const link: Link = links.linkOf(nodeId, clock)
     const nodeIds = () => link.addresses.map(other => other.nodeId)
-    const { rack } = this
-    const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack, settings })
+    const { rack, role } = this
+    const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack, role, settings })
     const broker = new Broker({ ...forBroker, storage: engine, calls: link })
     life.engine = engine
     life.broker = broker

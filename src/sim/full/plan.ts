@@ -1,8 +1,10 @@
 /** What a seed draws for a run of whole nodes: how many nodes there are, their sizes and their timeouts. */
+
 import type { NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import { type CompactionSettings, compactionSettings, type ScrubSettings } from '../../config/compaction-settings.ts'
 import { type ArchiveSettings, archiveSettings } from '../../config/tiering-settings.ts'
 import type { NodeSettings } from '../../node/ports.ts'
@@ -31,6 +33,8 @@ export interface Wishes {
   readonly beginsAlone?: boolean
   /** Whether a client may delete records of the main topic. Left out for yes. */
   readonly trims?: boolean
+  /** The role of each node that the cluster begins with, from node 1 on. Left out for three or five with both. */
+  readonly roles?: (prng: Prng) => readonly NodeRole[]
   /** Left out to draw one. */
   readonly transactionTimeoutMs?: number
 }
@@ -38,6 +42,7 @@ export interface Wishes {
 export interface Plan {
   readonly wishes: Wishes
   readonly nodeIds: readonly NodeId[]
+  readonly roles: readonly NodeRole[] | null
   /** Of the main topic. */
   readonly partitions: number
   readonly settings: NodeSettings
@@ -51,9 +56,12 @@ export interface Plan {
 export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
   const { hasTable = false, hasStrict = false, hasEverything = false, storeShare = 0, fiveShare = 0 } = wishes
   const hasStore = prng.chance(storeShare)
+  const roles = wishes.roles?.(prng) ?? null
   return {
     wishes,
-    nodeIds: (prng.chance(fiveShare) ? [1, 2, 3, 4, 5] : [1, 2, 3]) as NodeId[],
+    roles,
+    nodeIds:
+      roles?.map((_, i) => (i + 1) as NodeId) ?? ((prng.chance(fiveShare) ? [1, 2, 3, 4, 5] : [1, 2, 3]) as NodeId[]),
     partitions: prng.pick(hasEverything ? [1, 2] : [1, 2, 3]),
     settings: hasEverything || wishes.isUnhurried === true ? drawUnhurriedSettings(prng) : drawSettings(prng),
     tuning: {
