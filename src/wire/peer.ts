@@ -44,6 +44,10 @@ export const connectionKinds = {
   welcome: 4,
   proof: 5,
   verdict: 6,
+  /** From version 1 on: the sender lives, and will say so seldom until the next message. */
+  idle: 7,
+  /** From version 1 on: counts as a message, and so ends that. */
+  wake: 8,
   joinResponse: 80,
   addresses: 81,
 } as const

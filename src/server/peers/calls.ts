@@ -34,6 +34,8 @@ const callTable = message({ name: 'Call', ...betweenNodes, body: { id: uint32 } 
 const answerTable = message({ name: 'Answer', ...betweenNodes, body: { id: uint32, outcome: int8 } })
 const outcomes = { answered: 0, nothing: 1, failed: 2 } as const
 
+export type CallStream = Pick<PeerStream, 'send' | 'pause' | 'resume' | 'waitingBytes'>
+
 interface Waiting {
   readonly resolve: (answer: ArrivedFrame) => void
   readonly reject: (error: TidelogError) => void
@@ -41,7 +43,7 @@ interface Waiting {
 }
 
 export class PeerCalls {
-  readonly #stream: PeerStream
+  readonly #stream: CallStream
   readonly #version: number
   readonly #clock: Clock
   readonly #handle: CallHandler
@@ -52,7 +54,7 @@ export class PeerCalls {
   #underWayBytes = 0
 
   constructor(
-    stream: PeerStream,
+    stream: CallStream,
     version: number,
     clock: Clock,
     handle: CallHandler,
@@ -63,6 +65,10 @@ export class PeerCalls {
     this.#clock = clock
     this.#handle = handle
     this.#onFault = onFault
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
   }
 
   call(frame: Rope, timeoutMs: number): Promise<ArrivedFrame> {

@@ -109,6 +109,20 @@ describe('nodes over sockets', () => {
     await a.heard('leaving from 2')
   })
 
+  it('stay connected while they are idle, and notice a cable that is cut then', async () => {
+    const timing = { aliveMs: 20, idleMs: 100, silentMsMax: 1000 }
+    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const b = await cluster.start(2, { timing })
+    await Promise.all([a.heard('up 2'), b.heard('up 1')])
+    // The connections for data and calls are silent for longer than those in use may be.
+    await new Promise(resolve => setTimeout(resolve, 1400))
+    b.peers.send(one, 'data', leaving)
+    await a.heard('leaving from 2')
+    assert.deepEqual([a.events, b.events], [['up 2', 'leaving from 2'], ['up 1']])
+    wire.cut()
+    await Promise.all([a.heard('down 2'), b.heard('down 1')])
+  })
+
   it('are not held up by one who does not read, and keep little for him', async () => {
     const timing = { silentMsMax: 60_000 }
     const a = await cluster.start(1, { timing })

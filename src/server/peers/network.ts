@@ -40,6 +40,7 @@ import { peersFirst } from '../tls/peers-first.ts'
 import type { SentRope } from './calls.ts'
 import { Complaints } from './complaints.ts'
 import { factsOf, type Greeting, greet } from './greeting.ts'
+import { keepAliveTiming } from './keep-alive.ts'
 import { Reach } from './reach.ts'
 import { refusalText } from './refusal-text.ts'
 import { Refusals } from './refusals.ts'
@@ -87,6 +88,8 @@ export interface PeerTiming {
   readonly aliveMs: number
   /** Who says nothing for so long is taken for dead. */
   readonly silentMsMax: number
+  /** A connection without messages for so long is idle, and has one sign of life in that time. */
+  readonly idleMs: number
   /** For a handshake that this node begins. The wait doubles each time that it was too short. */
   readonly greetingMs: number
   /** The longest that it grows to, and what a node that connects to this one has. */
@@ -98,8 +101,7 @@ export interface PeerTiming {
 }
 
 const defaultTiming: PeerTiming = {
-  aliveMs: 250,
-  silentMsMax: 1_500,
+  ...keepAliveTiming,
   greetingMs: 2_000,
   greetingMsMax: 20_000,
   absentMsMax: 3_000,
@@ -591,6 +593,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const { clock, log } = this.#parts
     const session: Session = new Session({ nodeId, diskId, incarnation }, version, {
       clock,
+      timing: this.#timing,
       handleCall: this.#answerCall,
       onMessage: (from, message) => listener.receive(from, message),
       onAddresses: nodes => {
@@ -642,9 +645,8 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   #sweepLater(): Timer {
-    const { aliveMs, silentMsMax } = this.#timing
-    return this.#parts.clock.setTimer(aliveMs, () => {
-      for (const session of this.#sessions.values()) session.sweep(aliveMs, silentMsMax)
+    return this.#parts.clock.setTimer(this.#timing.aliveMs, () => {
+      for (const session of this.#sessions.values()) session.sweep()
       this.#sweeper = this.#sweepLater()
     })
   }

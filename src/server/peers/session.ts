@@ -3,7 +3,7 @@
  * The session is up when all three stand, and over when one of them breaks; nothing is read before and nothing told after.
  *
  * A broken connection is noticed at once where the system says so. Where it does not (a cut cable, a stopped process) silence
- * tells: each side says that it lives when it has nothing else to say.
+ * tells: each side says that it lives when it has nothing else to say (`keep-alive.ts`).
  */
 
 import type { Peer } from '../../chain/messages.ts'
@@ -16,7 +16,8 @@ import type { ArrivedFrame } from '../../wire/frame.ts'
 import { connectionKinds, type ReceivedFrame, writePeerFrame } from '../../wire/peer.ts'
 import type { Agreement, PeerChannel } from '../../wire/peer-handshake.ts'
 import { type PeerAddress, readAddresses, writeAddresses } from '../../wire/peer-join.ts'
-import { type CallHandler, PeerCalls } from './calls.ts'
+import { type CallHandler, type CallStream, PeerCalls } from './calls.ts'
+import { type FrameUse, isRoutine, KeepAlive, type PeerKeepAlive, timingOf } from './keep-alive.ts'
 import type { PeerStream } from './stream.ts'
 
 /**
@@ -28,10 +29,26 @@ const waitingBytesMax: Readonly<Record<Channel, number>> = { control: 8 << 20, d
 export type SessionChannel = Exclude<PeerChannel, 'ask' | 'join'>
 export const sessionChannels: readonly SessionChannel[] = ['control', 'data', 'calls']
 
-const alive = writePeerFrame(connectionKinds.alive, () => {})
+const signs = {
+  alive: writePeerFrame(connectionKinds.alive, () => {}),
+  idle: writePeerFrame(connectionKinds.idle, () => {}),
+  wake: writePeerFrame(connectionKinds.wake, () => {}),
+}
+
+const signUses = new Map<number, FrameUse>([
+  [connectionKinds.alive, 'alive'],
+  [connectionKinds.idle, 'idle'],
+  [connectionKinds.wake, 'message'],
+])
+
+interface Connection {
+  readonly stream: PeerStream
+  readonly keepAlive: KeepAlive
+}
 
 export interface SessionHost {
   readonly clock: Clock
+  readonly timing: PeerKeepAlive
   readonly handleCall: (from: Peer, frame: ArrivedFrame) => ReturnType<CallHandler>
   readonly onUp: () => void
   readonly onMessage: (from: Peer, message: PeerMessage) => void
@@ -45,7 +62,7 @@ export class Session {
   readonly peer: Peer
   readonly #version: number
   readonly #host: SessionHost
-  readonly #streams = new Map<SessionChannel, PeerStream>()
+  readonly #connections = new Map<SessionChannel, Connection>()
   #calls: PeerCalls | null = null
   #state: 'opening' | 'up' | 'over' = 'opening'
   /** Somebody else said that he is this peer. */
@@ -67,37 +84,47 @@ export class Session {
 
   /** Takes over a connection, paused as the handshake leaves it. */
   add({ channel }: Agreement, stream: PeerStream): void {
-    if (this.#state !== 'opening' || channel === 'ask' || channel === 'join' || this.#streams.has(channel)) {
+    if (this.#state !== 'opening' || channel === 'ask' || channel === 'join' || this.#connections.has(channel)) {
       stream.destroy()
       return
     }
-    this.#streams.set(channel, stream)
-    const calls = channel === 'calls' ? this.#openCalls(stream) : null
+    const { timing, clock } = this.#host
+    const keepAlive = new KeepAlive(timingOf(timing, channel, this.#version), clock.monotonicMs())
+    const connection = { stream, keepAlive }
+    this.#connections.set(channel, connection)
+    const calls = channel === 'calls' ? this.#openCalls(connection) : null
     stream.handOver({
       onFrame: (frame, arrived) => {
-        if (frame.kind === connectionKinds.alive) return
-        if (frame.kind === connectionKinds.addresses) this.#host.onAddresses(readAddresses(frame))
-        else if (calls !== null) calls.take(frame, arrived)
-        else this.#receive(frame, arrived)
+        const use = signUses.get(frame.kind)
+        if (use !== undefined) keepAlive.received(use, stream.heardAtMs)
+        else if (frame.kind === connectionKinds.addresses) {
+          keepAlive.received('routine', stream.heardAtMs)
+          this.#host.onAddresses(readAddresses(frame))
+        } else if (calls !== null) {
+          keepAlive.received('message', stream.heardAtMs)
+          calls.take(frame, arrived)
+        } else this.#receive(connection, frame, arrived)
       },
       onClose: error => this.close(`the connection for ${channel} ended${error === null ? '' : `: ${error.message}`}`),
     })
     if (!stream.isOpen) this.close(`the connection for ${channel} ended`)
-    else if (this.#streams.size === sessionChannels.length) this.#begin()
+    else if (this.#connections.size === sessionChannels.length) this.#begin()
   }
 
   /** False: too much waits, the peer is not connected, or its release cannot read it; the message is lost. */
   send(channel: Channel, message: PeerMessage): boolean {
-    const stream = this.#streams.get(channel)
-    if (!this.isUp || stream === undefined || stream.waitingBytes >= waitingBytesMax[channel]) return false
-    if (!isReadableAt(this.#version, message)) return false
+    const connection = this.#connections.get(channel)
+    if (!this.isUp || connection === undefined) return false
+    const { stream, keepAlive } = connection
+    if (stream.waitingBytes >= waitingBytesMax[channel] || !isReadableAt(this.#version, message)) return false
+    if (!isRoutine(message)) keepAlive.sentMessage(this.#host.clock.monotonicMs())
     stream.send(encodePeerMessage(message, this.#version))
     return true
   }
 
   /** Only for a peer whose release can read them. */
   sendAddresses(nodes: readonly PeerAddress[]): void {
-    if (this.isUp) this.#streams.get('control')?.send(writeAddresses(nodes))
+    if (this.isUp) this.#connections.get('control')?.stream.send(writeAddresses(nodes))
   }
 
   /**
@@ -106,53 +133,83 @@ export class Session {
    */
   outlivesRival(forMs: number): boolean {
     this.#rivalSinceMs ??= this.#host.clock.monotonicMs()
+    this.#wake('control')
     const untilMs = this.#rivalSinceMs + forMs
-    return [...this.#streams.values()].some(stream => stream.heardAtMs >= untilMs)
+    return [...this.#connections.values()].some(({ stream }) => stream.heardAtMs >= untilMs)
   }
 
-  /** Says that this node lives where it was silent for `aliveMs`, and gives up who was silent for `silentMsMax`. */
-  sweep(aliveMs: number, silentMsMax: number): void {
+  /** Every `aliveMs`: sends the signs of life that are due, and gives up a peer that was silent for too long. */
+  sweep(): void {
+    if (this.#calls?.isWaiting === true) this.#wake('calls')
     const nowMs = this.#host.clock.monotonicMs()
-    for (const stream of this.#streams.values()) {
-      if (nowMs - stream.spokeAtMs >= aliveMs && stream.waitingBytes === 0) stream.send(alive)
+    for (const { stream, keepAlive } of this.#connections.values()) {
+      const due = stream.waitingBytes === 0 ? keepAlive.due(stream, nowMs) : null
+      if (due !== null) stream.send(signs[due])
     }
     // If it was this process that stood still, what came meanwhile is read first.
-    if (this.#isSilent(silentMsMax)) setImmediate(() => this.#endSilent(silentMsMax))
+    if (this.#silenceMs(nowMs) !== null) setImmediate(() => this.#endSilent())
   }
 
   close(why: string): void {
     if (this.#state === 'over') return
     const wasUp = this.isUp
     this.#state = 'over'
-    for (const stream of this.#streams.values()) stream.destroy()
+    for (const { stream } of this.#connections.values()) stream.destroy()
     this.#calls?.close()
     this.#host.onOver(why, wasUp)
   }
 
-  #openCalls(stream: PeerStream): PeerCalls {
+  #openCalls({ stream, keepAlive }: Connection): PeerCalls {
     const { clock, handleCall, onFault } = this.#host
-    this.#calls = new PeerCalls(stream, this.#version, clock, frame => handleCall(this.peer, frame), onFault)
+    const watched: CallStream = {
+      send: (frame, onSent) => {
+        keepAlive.sentMessage(clock.monotonicMs())
+        stream.send(frame, onSent)
+      },
+      pause: () => stream.pause(),
+      resume: () => stream.resume(),
+      get waitingBytes() {
+        return stream.waitingBytes
+      },
+    }
+    this.#calls = new PeerCalls(watched, this.#version, clock, frame => handleCall(this.peer, frame), onFault)
     return this.#calls
   }
 
   #begin(): void {
     this.#state = 'up'
     this.#host.onUp()
-    for (const stream of this.#streams.values()) stream.resume()
+    for (const { stream } of this.#connections.values()) stream.resume()
   }
 
-  #receive(frame: ReceivedFrame, arrived: ArrivedFrame): void {
+  #receive({ stream, keepAlive }: Connection, frame: ReceivedFrame, arrived: ArrivedFrame): void {
     if (this.#state !== 'up') return
-    this.#host.onMessage(this.peer, decodePeerMessage(frame, this.#version))
+    const message = decodePeerMessage(frame, this.#version)
+    keepAlive.received(isRoutine(message) ? 'routine' : 'message', stream.heardAtMs)
+    this.#host.onMessage(this.peer, message)
     arrived.release?.()
   }
 
-  #isSilent(silentMsMax: number): boolean {
-    const sinceMs = this.#host.clock.monotonicMs() - silentMsMax
-    return this.isUp && [...this.#streams.values()].some(stream => !stream.isPaused && stream.heardAtMs <= sinceMs)
+  /** This node has to know soon whether the peer is still there. */
+  #wake(channel: SessionChannel): void {
+    const connection = this.#connections.get(channel)
+    const nowMs = this.#host.clock.monotonicMs()
+    if (connection === undefined || !connection.keepAlive.needsWaking(nowMs)) return
+    connection.keepAlive.sentMessage(nowMs)
+    connection.stream.send(signs.wake)
   }
 
-  #endSilent(silentMsMax: number): void {
-    if (this.#isSilent(silentMsMax)) this.close(`it was silent for ${silentMsMax} ms`)
+  /** The limit that the peer's silence has passed on some connection; null for none. */
+  #silenceMs(nowMs: number): number | null {
+    for (const { stream, keepAlive } of this.isUp ? this.#connections.values() : []) {
+      const limitMs = keepAlive.passedLimitMs(stream, nowMs)
+      if (limitMs !== null) return limitMs
+    }
+    return null
+  }
+
+  #endSilent(): void {
+    const silenceMs = this.#silenceMs(this.#host.clock.monotonicMs())
+    if (silenceMs !== null) this.close(`it was silent for ${silenceMs} ms`)
   }
 }
