@@ -2,7 +2,8 @@
 
 import { forgetProducers } from '../chain/queries.ts'
 import { skewMsMax } from '../cluster/clock-agreement.ts'
-import { type Clock, deletionTimeMs, type Timer } from '../io/clock.ts'
+import { type Clock, deletionTimeMs, sleep, type Timer } from '../io/clock.ts'
+import { StepMeter } from '../io/steps.ts'
 import type { Node } from '../node/node.ts'
 import { type Moment, momentOf } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
@@ -53,10 +54,13 @@ export class RetentionTicks {
   }
 
   async #tick(): Promise<void> {
-    const { topics, onEvent } = this.#parts
+    const { topics, onEvent, node, clock } = this.#parts
+    const meter = new StepMeter()
     const expireBefore = this.#producersExpireBeforeMs()
     for (const topic of topics()) {
       for (const partition of topic.partitions) {
+        const segments = node().metadata.partition({ topicId: topic.id, index: partition.index })?.chain.length ?? 1
+        if (meter.isFullWith(segments)) await sleep(clock, 0)
         if (this.#isStopped) return
         this.#expireProducers(topic, partition.index, expireBefore)
         const retained = await partition.tick()

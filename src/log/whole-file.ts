@@ -6,9 +6,10 @@
  */
 import { crc32c } from '../base/crc32c.ts'
 import { isDiskFull, isPassing, systemCode, TidelogError } from '../base/errors.ts'
+import { crc32cOfRope, ropeFrom } from '../base/rope.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
 import { type Body, type Draft, isFlexible, type Message } from '../wire/messages/schema.ts'
-import { decodeRecord, encodeRecord } from '../wire/on-disk.ts'
+import { decodeRecord, encodeRecordPieces } from '../wire/on-disk.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 
 const magic = Buffer.from('TIDEFILE')
@@ -37,14 +38,14 @@ export async function saveWhole<M extends Message>(disk: Disk, path: string, tab
 
 /** Header and body, as they lie in the file. */
 export function encodeWhole<M extends Message>(table: M, value: Draft<M>): Buffer[] {
-  const body = encodeRecord(table, value)
+  const body = ropeFrom(encodeRecordPieces(table, value))
   const header = Buffer.alloc(headerBytes)
   magic.copy(header, 0)
   header.write(table.name.slice(0, 8), 8, 'latin1')
   header.writeUInt16BE(table.versions[1], 16)
   header.writeUInt32BE(body.length, 20)
-  header.writeUInt32BE(crc32c(body, crc32c(header.subarray(0, 24))), 24)
-  return [header, body]
+  header.writeUInt32BE(crc32cOfRope(body, 0, body.length, crc32c(header.subarray(0, 24))), 24)
+  return [header, ...body.chunks]
 }
 
 /** Null when there is no such file. */

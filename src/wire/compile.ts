@@ -304,7 +304,7 @@ function arrayWriter(writeElement: Write, compact: boolean): Write<readonly unkn
 
 type StructValue = { readonly [name: string]: unknown }
 
-function structWriter(struct: StructNode, target: Target): Write<StructValue> {
+function structWriter(struct: StructNode, target: Target, isWhole = true): Write<StructValue> {
   const present = struct.fields.filter(field => isInPlace(field, target))
   const steps = present.map((field, i) => `f${i}(to, value.${field.name})`)
   const write = generate<Write<StructValue>>(
@@ -312,13 +312,32 @@ function structWriter(struct: StructNode, target: Target): Write<StructValue> {
     `(to, value) => { ${steps.join('; ')} }`,
   )
   const lost = struct.fields.filter(field => field.essential && !hasField(field, target.version))
-  const writeTagged = target.flexible ? taggedWriter(struct, target) : null
+  const writeTagged = target.flexible && isWhole ? taggedWriter(struct, target) : null
   return (to, value) => {
     for (const field of lost) {
       invariant(isDefault(field, value[field.name]), 'a field that matters is written only into versions that have it')
     }
     write(to, value)
     if (writeTagged !== null) writeTagged(to, value)
+  }
+}
+
+/**
+ * For `long-records.ts`: writers of a struct's fields before the array `name`, and of all that comes after it, with that array's element.
+ * Without a name `before` writes the whole struct.
+ */
+export function memberWriters(struct: StructNode, target: Target, name: string | undefined) {
+  if (name === undefined)
+    return { before: structWriter(struct, target), after: (() => {}) as Write<StructValue>, element: null }
+  const at = struct.fields.findIndex(field => field.name === name && isInPlace(field, target))
+  const type = struct.fields[at]?.type
+  invariant(type?.kind === 'array' && type.element.kind === 'struct', 'a long array is one of structs')
+  const first = struct.fields.slice(0, at).filter(field => field.tag === null)
+  const rest = struct.fields.filter((field, i) => i > at || field.tag !== null)
+  return {
+    before: structWriter({ ...struct, fields: first }, target, false),
+    after: structWriter({ ...struct, fields: rest }, target),
+    element: type.element,
   }
 }
 

@@ -15,6 +15,22 @@ export function encodeRecord<M extends Message>(table: M, value: Draft<M>, versi
   return flattenRope(writer.finish())
 }
 
+/** The same in pieces. A very long field of bytes is not copied, and must stay as it is while they are used. */
+export function encodeRecordPieces<M extends Message>(table: M, value: Draft<M>): readonly Buffer[] {
+  const writer = new SharingWriter()
+  writeBody(table, table.versions[1], writer, value)
+  return writer.finish().chunks
+}
+
+const copiedBytesMax = 4 << 20
+
+class SharingWriter extends WireWriter {
+  override bytes(bytes: Uint8Array): void {
+    if (bytes.length <= copiedBytesMax) super.bytes(bytes)
+    else this.rope(ropeOf(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)))
+  }
+}
+
 /** Reads what `encodeRecord` wrote; throws `ProtocolError` for anything else. */
 export function decodeRecord<M extends Message>(table: M, bytes: Buffer, version = table.versions[1]): Body<M> {
   const reader = new WireReader(ropeOf(bytes), Number.POSITIVE_INFINITY)

@@ -8,6 +8,7 @@ import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { hasChecksum, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { untiering } from '../../cluster/commands.ts'
+import { StepMeter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'
 import { type ArchiveParts, type ArchiveTask, decided, isAsBefore } from './parts.ts'
@@ -25,11 +26,16 @@ export class Leaver implements ArchiveTask {
 
   /** The level is raised when a topic leaves: a start of this program alone must not keep anybody from going back to the one before. */
   async look(): Promise<void> {
-    const { topics, node } = this.#parts
+    const { topics, node, life } = this.#parts
+    const meter = new StepMeter()
     if (node().metadata.featureLevel < untiering) return
     for (const topic of topics()) {
       if (topic.internal || topic.settings.isTiered) continue
-      for (const { index } of topic.partitions) await this.#leave({ topicId: topic.id, index }, topic)
+      for (const { index } of topic.partitions) {
+        const id = { topicId: topic.id, index }
+        await this.#leave(id, topic)
+        if (meter.isFullWith(node().metadata.partition(id)?.chain.length ?? 1)) await life.sleep(0)
+      }
     }
   }
 

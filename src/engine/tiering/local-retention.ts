@@ -15,6 +15,7 @@ import {
 } from '../../chain/segment.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
+import { StepMeter } from '../../io/steps.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { SegmentFacts, Topic } from '../api/storage.ts'
@@ -26,6 +27,8 @@ export class Releaser implements ArchiveTask {
   readonly #parts: ArchiveParts
   readonly #copies: Pick<MetadataCopiesView, 'saysArchived'>
   readonly #onSuspect: (named: NamedObject) => void
+  /** Records without a segment that could be released, however much time passes. */
+  readonly #settled = new WeakSet<PartitionRecord>()
 
   /** `onSuspect`: an object seems to be gone or damaged; the files that could take its place stay. */
   constructor(
@@ -48,31 +51,31 @@ export class Releaser implements ArchiveTask {
   }
 
   async #releaseAll(): Promise<void> {
-    const { topics, node } = this.#parts
+    const { topics, node, life } = this.#parts
+    const meter = new StepMeter()
     for (const topic of topics()) {
       if (!hasLocalRetention(topic)) continue
       for (const { index } of topic.partitions) {
         const id = { topicId: topic.id, index }
         const record = node().metadata.partition(id)
-        if (record !== null) await this.#release(topic, id, this.#due(topic, id, record))
+        if (record === null || this.#settled.has(record)) continue
+        await this.#release(topic, id, this.#due(topic, id, record))
+        if (meter.isFullWith(record.chain.length)) await life.sleep(0)
       }
     }
   }
 
   #due({ settings, partitions }: Topic, id: PartitionId, record: PartitionRecord): Segment[] {
+    const newest = record.chain.findLast(({ end }) => end !== null)
+    const uploaded = record.chain.filter(one => one !== newest && one.replicas.length > 0 && isWhole(one))
+    if (uploaded.length === 0) {
+      this.#settled.add(record)
+      return []
+    }
     const facts = partitions[id.index]?.segments() ?? []
     const { localRetentionMs: retentionMs, localRetentionBytes: retentionBytes } = settings
     const start = localStart(facts, record, { retentionMs, retentionBytes }, deletionTimeMs(this.#parts.clock))
-    const newest = record.chain.findLast(({ end }) => end !== null)
-    return record.chain.filter(
-      segment =>
-        segment !== newest &&
-        segment.end !== null &&
-        segment.end <= start &&
-        isWhole(segment) &&
-        segment.replicas.length > 0 &&
-        this.#copies.saysArchived(id, segment.id),
-    )
+    return uploaded.filter(one => one.end !== null && one.end <= start && this.#copies.saysArchived(id, one.id))
   }
 
   /** Whatever changes the partition or the topic's configs meanwhile ends it: the next look decides anew. */

@@ -26,6 +26,18 @@ function* uploadedPartitions(metadata: Metadata, topics: readonly Topic[]) {
   }
 }
 
+/** Records never change, and most segments of a long chain were uploaded long ago. */
+const awaiting = new WeakMap<Partition, readonly Segment[]>()
+
+function awaitingUpload(partition: Partition): readonly Segment[] {
+  let segments = awaiting.get(partition)
+  if (segments === undefined) {
+    segments = partition.chain.filter(segment => mayUpload(partition, segment))
+    awaiting.set(partition, segments)
+  }
+  return segments
+}
+
 /** `isReady`: it is this node's to upload, and can be now. */
 export function dueUploads(
   metadata: Metadata,
@@ -37,8 +49,8 @@ export function dueUploads(
   for (const { topic, index, partition } of uploadedPartitions(metadata, topics)) {
     const id = { topicId: topic.id, index }
     let count = 0
-    for (const segment of partition.chain) {
-      if (!mayUpload(partition, segment) || !isReady(id, segment.id)) continue
+    for (const segment of awaitingUpload(partition)) {
+      if (!isReady(id, segment.id)) continue
       if (!holdersOf(metadata, partition, segment).includes(self)) continue
       due.push({ topic: topic.name, partition: id, segment: segment.id })
       if (++count === segmentsAtOnce) break
@@ -51,8 +63,7 @@ export function dueUploads(
 export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSegment[] {
   const due: DueSegment[] = []
   for (const { partition } of uploadedPartitions(metadata, topics)) {
-    for (const segment of partition.chain) {
-      if (!mayUpload(partition, segment)) continue
+    for (const segment of awaitingUpload(partition)) {
       const bytes = segment.archive.reduce((left, { length }) => left - length, segment.bytes)
       due.push({ id: segment.id, bytes, holders: holdersOf(metadata, partition, segment) })
     }
