@@ -64,6 +64,7 @@ import {
   loseReplica,
   onAck,
   onGap,
+  onJournaled,
   onProduce,
   onUnfit,
   probe,
@@ -206,6 +207,10 @@ function onEvent(turn: Turn, event: ChainEvent): void {
       break
     case 'written':
       onWrittenEarly(turn, event.segment, event.end, event.isSynced ?? false)
+      break
+    case 'journaled':
+      onJournaled(turn, event.segment, event.end)
+      resumeRollOf(turn, event.segment)
       break
     case 'loaded':
       onLoaded(turn, event.segment)

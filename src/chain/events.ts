@@ -40,6 +40,8 @@ export type ChainEvent =
    * enough; else it is synced. `durable` comes for it, too, in time, and all else waits for that.
    */
   | { readonly type: 'written'; readonly segment: SegmentId; readonly end: Offset; readonly isSynced?: boolean }
+  /** The journal in the object store has a stored segment up to `end`, and every restore would find it there. Cumulative. */
+  | { readonly type: 'journaled'; readonly segment: SegmentId; readonly end: Offset }
   /** The store has what it answered `later` for. */
   | { readonly type: 'loaded'; readonly segment: SegmentId }
   /** The store has a complete copy that did not come through here: compaction made it. The record that names it is the next event. */

@@ -74,7 +74,7 @@ export function roleOf(chain: Chain, partition: PartitionId): Role {
 export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
   const writing = chain.partitions.get(partitionKey(partition))?.writing ?? null
   const writer = writing === null ? undefined : chain.writers.get(writing)
-  if (writer === undefined || !isAlone(writer) || writer.isLeaseBound) return false
+  if (writer === undefined || !isAlone(writer) || writer.isLeaseBound || writer.isCache) return false
   if (chain.segments.get(writer.segment)?.fenceEpoch !== writer.epoch) return false
   if (writer.phase !== 'frozen') return writer.phase !== 'placing' && writer.phase !== 'stopped'
   const next = writer.roll?.next

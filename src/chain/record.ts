@@ -3,6 +3,7 @@
  * and sealed (R6), deleted ones dropped; the writer of an old segment ends and that of the new one begins; recoveries and
  * repairs that are over end. The record is the truth: whatever this node believed is measured by it.
  */
+
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import { verifyAndSeal } from './copies.ts'
@@ -16,6 +17,7 @@ import {
   hasChecksum,
   isOfEarlierLife,
   isReplica,
+  isStored,
   mayAckUnsynced,
   mayLackCommitted,
   type Partition,
@@ -27,6 +29,7 @@ import {
 } from './segment.ts'
 import { type Chain, halt, type LocalSegment, type PartitionState, type Turn } from './state.ts'
 import { highWatermarkOf } from './watermark.ts'
+import { askPlace, isFrozen } from './writer.ts'
 
 export function onRecord(turn: Turn, partition: PartitionId, record: Partition | null): void {
   if (record === null) {
@@ -47,6 +50,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
   if (turn.chain.halted !== null) return
   beginNewWriter(turn, state, record, carried, here)
   endEarlierLife(turn, record)
+  followFlush(turn, record)
   for (const segment of changed ?? record.chain) dropDeleted(turn, segment)
   noteRecovered(turn, state, record)
   for (const segment of changed ?? record.chain) fitRepair(turn, state, segment)
@@ -135,6 +139,11 @@ function fitAll(turn: Turn, state: PartitionState, record: Partition): void {
 function fitOne(turn: Turn, record: Partition, segment: Segment): void {
   const local = turn.chain.segments.get(segment.id)
   if (local === undefined) return
+  // The record of a stored segment names its cache copy for as long as that is to be kept and read.
+  if (isStored(segment) && segment.end !== null && !isReplica(segment, turn.chain.self)) {
+    dropCopy(turn, local)
+    return
+  }
   judge(turn.chain, local, segment, record)
   // A fence made the copy, and perhaps was lost with a crash: then it is open for its writer, like one that was never fenced.
   if (local.epoch === 0) learnEpoch(local, segment)
@@ -325,6 +334,15 @@ function endEarlierLife(turn: Turn, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
   if (open !== null && writer !== undefined && isOfEarlierLife(record, open)) stopWriting(turn, writer)
+}
+
+/** The topic has become a stored one, or is none any more: what comes from here on belongs in the next segment. */
+function followFlush(turn: Turn, record: Partition): void {
+  const open = unsealed(record)
+  const writer = open === null ? undefined : turn.chain.writers.get(open.id)
+  if (writer === undefined || isFrozen(writer) || (writer.storedEnd !== null) === (record.config.flush === 'store'))
+    return
+  askPlace(turn, writer, 'replicas wanted')
 }
 
 /** What a copy of a segment that began at the same offset, and is being replaced, knows of the producers there. */

@@ -75,7 +75,7 @@ export function openLocal(
   chain.segments.set(id, local)
   const state = stateOf(chain, partition)
   state.copies.add(id)
-  if (isCache) state.caches.add(id)
+  if (isCache && segmentRecord(chain, partition, id)?.journal === undefined) state.caches.add(id)
   if (state.record?.chain.at(-1)?.id !== id) state.hasStrays = true
   return local
 }

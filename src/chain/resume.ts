@@ -16,6 +16,7 @@ import {
   isGivenUp,
   isOfEarlierLife,
   isReleased,
+  isStored,
   type Partition,
   type PartitionId,
   partitionKey,
@@ -28,8 +29,8 @@ import type { Chain, LocalSegment, PartitionState, Turn } from './state.ts'
 import { later } from './store.ts'
 
 /** Nobody can fence the writer of the only copy, and the topic would rather lose that than wait. */
-export const isLeaseBound = ({ config }: Partition, { replicas }: Segment): boolean =>
-  replicas.length === 1 && config.uncleanSeal
+export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =>
+  segment.replicas.length === 1 && config.uncleanSeal && !isStored(segment)
 
 /** Nothing is here of a segment that was opened for an earlier boot: with flush: relaxed it may have been acknowledged. */
 export function isPerhapsLost(
@@ -49,7 +50,7 @@ export function resumeWriting(turn: Turn, state: PartitionState, record: Partiti
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
   if (open === null || !isMine || open.replicas.length > 1 || chain.writers.has(open.id)) return
   // The controller has it recovered.
-  if (isOfEarlierLife(record, open) || writesToCache(open)) return
+  if (isOfEarlierLife(record, open) || writesToCache(open) || isStored(open)) return
   const local = chain.segments.get(open.id)
   // Somebody recovers it: so the record will say, if it does not yet.
   if (open.state !== 'open' || (local !== undefined && local.fenceEpoch > open.writeEpoch)) return

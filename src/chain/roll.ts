@@ -19,6 +19,7 @@ import { learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
 import {
   isGivenUp,
   isReleased,
+  isStored,
   leaderEpochsOfLife,
   needsNoReplica,
   type Partition,
@@ -95,7 +96,7 @@ function refuseForShortness(turn: Turn, writer: Writer): void {
     } else writer.buffer.push(produce)
   }
   const live = writer.replicas.filter(({ state }) => state === 'live').length
-  if (live >= writer.ackQuorum) return
+  if (live >= writer.ackQuorum || writer.storedEnd !== null) return
   for (const entry of writer.entries) {
     if (entry.acks !== 'all') continue
     refuseEntry(turn, entry, shortError(turn.chain, writer, entry.token, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'))
@@ -133,6 +134,8 @@ export function resumeRoll(turn: Turn, writer: Writer): void {
 function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, startedMs, advancedMs }: Roll): boolean {
   if (reason === 'replica lost' || isUrgent) return true
   if (writer.commit === writer.next) return !(writer.isFull && isCompleting(chain, writer))
+  // Another stored segment would wait for the same object store, and put these batches a second time.
+  if (writer.storedEnd !== null && stateOf(chain, writer.partition).record?.config.flush === 'store') return false
   const { drainMs, replicaTimeoutMs, resendMs } = chain.settings
   // Where this node's disk is full nothing more comes there, and others have room.
   const hasAll = writer.isCache || ownCopy(chain, writer).durableEnd >= writer.next
@@ -146,12 +149,13 @@ function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, en
   const { partition, segment, epoch } = writer
   const { reason } = roll
   // flush: relaxed. What the record says of an only copy must outlive a crash: nobody else could give what it lacks.
-  if (isAlone(writer) && ownCopy(turn.chain, writer).syncedEnd < end) return
+  if (isAlone(writer) && !writer.isCache && ownCopy(turn.chain, writer).syncedEnd < end) return
   // Not frozen yet, it goes on and may end further behind.
   if (!turn.store.mayEnd(segment, end)) return
   const facts = factsOf(turn, writer, end)
   if (facts === null) return
-  const complete = writer.replicas.filter(replica => isComplete(replica, end)).map(({ nodeId }) => nodeId)
+  const holders = writer.storedEnd === null ? writer.replicas.filter(one => isComplete(one, end)) : [turn.chain.self]
+  const complete = holders.map(({ nodeId }) => nodeId)
   const command: ChainCommand = { do: 'sealAndOpen', partition, segment, epoch, end, ...facts, complete, reason, next }
   writer.phase = 'frozen'
   writer.place = null
@@ -320,6 +324,7 @@ export function addWriter(
 ): Writer {
   const { id, base, writeEpoch, leaderEpoch, ackQuorum } = segment
   const { record } = stateOf(chain, partition)
+  const replicas = isStored(segment) ? [] : segment.replicas
   const writer: Writer = {
     partition,
     segment: id,
@@ -327,14 +332,15 @@ export function addWriter(
     epoch: writeEpoch,
     leaderEpoch,
     ackQuorum,
-    isCache: writesToCache(segment),
+    isCache: writesToCache(segment) || isStored(segment),
+    storedEnd: isStored(segment) ? held.end : null,
     isLeaseBound,
     phase: 'starting',
     next: held.end,
     commit: held.end,
     bytes: held.bytes,
     count: 0,
-    replicas: segment.replicas.map(({ nodeId, diskId }) => progressOf(chain, nodeId, diskId, held)),
+    replicas: replicas.map(({ nodeId, diskId }) => progressOf(chain, nodeId, diskId, held)),
     entries: [],
     trimmedBytes: held.bytes,
     trimmedCount: 0,

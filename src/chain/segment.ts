@@ -77,6 +77,11 @@ export interface Segment {
   readonly archive: readonly ArchivedRange[]
   readonly createdAtMs: number
   readonly sealReason: SealReason
+  /**
+   * Only of a stored segment (`tidelog.flush=store`): the journal in the object store that commits its records. Its one replica is then the
+   * writer's cache copy, which counts for nothing but reads.
+   */
+  readonly journal?: number
 }
 
 /** What the topic wants of each of its partitions. */
@@ -85,8 +90,8 @@ export interface ReplicationConfig {
   readonly replicas: number
   /** Kafka's min.insync.replicas. */
   readonly minInsync: number
-  /** Acknowledged after the sync, or (an explicit choice) after the write. */
-  readonly flush: 'sync' | 'relaxed'
+  /** Acknowledged after the sync; or, by an explicit choice, after the write or when the object store has it. */
+  readonly flush: 'sync' | 'relaxed' | 'store'
   /** A segment of one copy whose node is gone may be sealed at the end that Raft knows, losing what came after. */
   readonly uncleanSeal: boolean
 }
@@ -200,6 +205,16 @@ export const isGivenUp = ({ sealReason }: Pick<Segment, 'sealReason'>): boolean 
 
 /** No node has to keep it. */
 export const needsNoReplica = (segment: Segment): boolean => isReleased(segment) || isGivenUp(segment)
+
+export const isStored = ({ journal }: Pick<Segment, 'journal'>): boolean => journal !== undefined
+
+/** A stored segment whose records a takeover would have to find in its journal. */
+export const isInJournal = (segment: Segment): boolean =>
+  isStored(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
+
+/** What a new segment is to have. The replication factor of a stored topic still holds for the segments from before it became one. */
+export const wantedOfOpen = (config: ReplicationConfig): ReplicationConfig =>
+  config.flush === 'store' ? { ...config, replicas: 1, minInsync: 1 } : config
 
 /** Whether copies can be checked against the record. */
 export const hasChecksum = ({ checksum }: Pick<Segment, 'checksum'>): boolean => checksum !== 0

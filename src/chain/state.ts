@@ -86,7 +86,7 @@ export interface PartitionState {
   record: Partition | null
   /** Segments of which this node has bytes, in the order in which it got to know them. */
   readonly copies: Set<SegmentId>
-  /** Those of them that are cache copies. */
+  /** Those of them that are cache copies of replicated segments. */
   readonly caches: Set<SegmentId>
   /** Some of them are not in the record: not yet, or not any more. */
   hasStrays: boolean
@@ -182,6 +182,8 @@ export interface Writer {
   readonly ackQuorum: number
   /** Its own copy is a cache copy, and not among `replicas`. */
   readonly isCache: boolean
+  /** Of a stored segment: how far its journal in the object store has it. It has no `replicas` then. Else null. */
+  storedEnd: Offset | null
   /** Nobody can fence it: without a lease it must not do anything. */
   readonly isLeaseBound: boolean
   /**
@@ -420,7 +422,8 @@ export function halt(turn: Turn, sentence: string): void {
   turn.effects.push({ do: 'halt', sentence })
 }
 
-/** The writer has the only replica itself: it sends nothing, and waits for nothing but its disk. */
-export const isAlone = ({ replicas, isCache }: Writer): boolean => replicas.length === 1 && !isCache
+/** The writer sends nothing to other nodes: it waits for nothing but its disk, or for its journal in the object store. */
+export const isAlone = ({ replicas, isCache, storedEnd }: Writer): boolean =>
+  storedEnd !== null || (replicas.length === 1 && !isCache)
 
 export const isDue = (chain: Chain, sinceMs: number, waitMs: number): boolean => chain.pacedMs - sinceMs >= waitMs

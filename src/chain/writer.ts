@@ -4,7 +4,7 @@
  *
  *     produce ──► append to the own copy and to the others ──► acks ──► commit ──► answers, readers
  */
-import type { NodeId, Offset } from '../base/ids.ts'
+import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { checkBatch } from '../log/producers.ts'
 import {
@@ -76,6 +76,7 @@ export function mustWait(view: Pick<Turn, 'chain' | 'store'>, partition: Partiti
   if (mayHold(view, writer, batch.bytes)) return false
   if (isNext(writer) && mayAppend(view, writer, state.isShort, batch)) return false
   if (state.isShort || isCutOff(chain, writer)) return false
+  if (writer.storedEnd !== null) return true
   let live = 0
   for (const progress of writer.replicas) if (progress.state === 'live') live += 1
   return live >= writer.ackQuorum
@@ -438,6 +439,14 @@ export function onAck(turn: Turn, from: Peer, message: MessageOf<'ack'>): void {
   pump(turn, writer, progress)
 }
 
+export function onJournaled(turn: Turn, segment: SegmentId, end: Offset): void {
+  const writer = turn.chain.writers.get(segment)
+  if (writer?.storedEnd == null || writer.phase === 'stopped' || end <= writer.storedEnd) return
+  invariant(end <= writer.next, 'a journal has only what was appended')
+  writer.storedEnd = end
+  settle(turn, writer)
+}
+
 function tellCommit(turn: Turn, { segment, epoch, commit }: Writer, progress: Progress): void {
   progress.toldCommit = commit
   send(turn, progress.nodeId, 'data', { type: 'commits', commits: [{ segment, epoch, commit }] })
@@ -506,7 +515,7 @@ function advanceCommit(turn: Turn, writer: Writer): void {
   // FREEZE: while the own seal is under way, nothing behind its end may be acknowledged.
   if (isFrozen(writer)) return
   if (writer.isLeaseBound && !hasLease(chain)) return
-  const commit = quorumEnd(writer)
+  const commit = writer.storedEnd ?? quorumEnd(writer)
   if (commit <= writer.commit) return
   const before = uncommittedBytes(writer)
   writer.commit = commit
@@ -549,8 +558,8 @@ function answerLocal(turn: Turn, writer: Writer): void {
   }
 }
 
-const longestEnd = ({ replicas, base }: Writer): number =>
-  replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
+const longestEnd = ({ replicas, base, storedEnd }: Writer): number =>
+  storedEnd ?? replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
 
 function answerEntry(turn: Turn, writer: Writer, entry: Entry, isCommitted: boolean): void {
   if (!entry.isAnswered && (isCommitted || entry.acks === 1)) {

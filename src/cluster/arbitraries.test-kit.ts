@@ -132,6 +132,10 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         ? { do: what, nodeId, incarnation }
         : { do: what, nodeId, incarnation, isUp: amount % 3 === 0 }
     }
+    case 'trimJournal':
+    case 'closeJournal':
+    case 'takeIn':
+      return journalCommand(metadata, { ...step, what })
     case 'setNodeState': {
       const state = ['active', 'draining', 'draining', 'lost', 'removed'][amount % 5] as string
       return { do: what, nodeId: (1 + (pick % nodesMax)) as NodeId, state, acceptsDataLoss: off !== 0, nowMs: pick }
@@ -315,4 +319,23 @@ function placementOf(replicas: readonly Replica[], config: ReplicationConfig): P
   const first = some[0] ?? ghost
   const ackQuorum = ackQuorumOf(some.length, config.minInsync)
   return { writer: first.nodeId, writerIncarnation: first.incarnation, replicas: some, ackQuorum }
+}
+
+function journalCommand(
+  { journals }: Metadata,
+  { what, pick, amount, off }: Step & { readonly what: 'trimJournal' | 'closeJournal' | 'takeIn' },
+): Command {
+  const all = [...journals.records.values()]
+  const { id: journal = 0, version = 0, from = 0 } = all[pick % all.length] ?? {}
+  const object = `b${journal}-1-1-${pick}`
+  if (what === 'closeJournal') return { do: what, journal }
+  if (what === 'trimJournal')
+    return { do: what, journal, version: version + off, from: from + amount, shared: [object] }
+  const segments = journals.segmentsOf(journal).map(({ partition: { topicId, index }, segment: { id, base, end } }) => {
+    const to = (end ?? base + amount) as Offset
+    const archive = to > base ? [{ object, position: 64, length: 100, base, end: to, crc: 1, etag: '' }] : []
+    const facts = { bytes: 100, maxTimestamp: pick, checksum: 1 }
+    return { topicId, partition: index, segment: id, ...facts, isCut: false, archive, next: [] }
+  })
+  return { do: what, journal, segments, nowMs: pick }
 }

@@ -8,6 +8,7 @@ import {
   type ArchivedRange,
   archivedEnd,
   isArchived,
+  isStored,
   type Partition,
   type PartitionId,
   partitionKey,
@@ -42,6 +43,7 @@ export function withoutCopies(segment: Segment): Segment | Refused {
 /** The topic leaves the archive: from here on copies on nodes are all that there is. */
 export function withoutArchive(segment: Segment, completeCopies: number): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
+  if (isStored(segment)) return refused('INVALID', 'a stored segment has no replica but a cache copy')
   if (completeCopies < segment.ackQuorum) return refused('INVALID', 'fewer complete copies than the quorum')
   return segment.archive.length === 0 ? segment : { ...segment, archive: [] }
 }
@@ -51,6 +53,12 @@ export function withoutArchive(segment: Segment, completeCopies: number): Segmen
 /** All that the archive has of a partition. */
 export const folderOfObjects = (id: PartitionId): string => `p/${partitionKey(id)}/`
 
+/** The shared objects of a journal. They are condemned together, when no range is in any of them. */
+export const folderOfShared = (journal: number): string => `b/${journal}/`
+
+/** The range is in a shared object, beside those of other partitions. */
+export const isShared = ({ object }: Pick<ArchivedRange, 'object'>): boolean => object.startsWith('b')
+
 /** The object of a range: its key behind the cluster's id. The record has its kind's letter and its name. */
 export function objectOf(
   id: PartitionId,
@@ -59,22 +67,27 @@ export function objectOf(
   return `${folderOfObjects(id)}${String(base).padStart(20, '0')}.${object.slice(1)}`
 }
 
-/** What `before` names and `after` does not. Most changes are of one segment, so the others are only compared. */
+/** What `before` names and `after` does not. */
 export function forgottenObjects(id: PartitionId, before: Partition, after: Partition): readonly string[] {
-  const [old, now] = [before.chain, after.chain]
+  const { old, now } = changedSegments(before.chain, after.chain)
+  const lost = objectsOf(id, old)
+  if (lost.size > 0) for (const kept of objectsOf(id, now)) lost.delete(kept)
+  return [...lost]
+}
+
+/** The stretches in which two chains differ. Most changes are of one segment, so the others are only compared. */
+export function changedSegments(old: readonly Segment[], now: readonly Segment[]) {
   let [first, oldEnd, nowEnd] = [0, old.length, now.length]
   while (first < oldEnd && old[first] === now[first]) first++
   while (oldEnd > first && nowEnd > first && old[oldEnd - 1] === now[nowEnd - 1]) {
     oldEnd--
     nowEnd--
   }
-  const lost = objectsOf(id, old.slice(first, oldEnd))
-  if (lost.size > 0) for (const kept of objectsOf(id, now.slice(first, nowEnd))) lost.delete(kept)
-  return [...lost]
+  return { old: old.slice(first, oldEnd), now: now.slice(first, nowEnd) }
 }
 
 function objectsOf(id: PartitionId, chain: readonly Segment[]): Set<string> {
-  return new Set(chain.flatMap(({ archive }) => archive.map(range => objectOf(id, range))))
+  return new Set(chain.flatMap(({ archive }) => archive.flatMap(range => (isShared(range) ? [] : objectOf(id, range)))))
 }
 
 export const hasObjects = ({ chain }: Partition): boolean => chain.some(({ archive }) => archive.length > 0)

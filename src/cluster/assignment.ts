@@ -6,7 +6,7 @@
  * A partition that was sent elsewhere counts as moving until all that it has is complete on the new nodes, and nowhere else.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
-import { needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
+import { isStored, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
 import { replicationOf } from './replication.ts'
 
 /** What Kafka calls a reassignment that is under way. */
@@ -65,6 +65,8 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
  */
 export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {
   const written = chain.at(-1)?.replicas.map(({ nodeId }) => nodeId) ?? []
+  const last = chain.at(-1)
+  if (last !== undefined && isStored(last)) return [last.writer]
   return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
 }
 
@@ -79,6 +81,7 @@ export function withArrival(partition: Partition, context: Registered): Partitio
 function isThere({ assignment }: Partition, segment: Segment, { nodes }: Registered): boolean {
   const { state, replicas, complete } = segment
   if (state === 'deleting' || needsNoReplica(segment)) return true
+  if (isStored(segment)) return state === 'sealed' || assignment.includes(segment.writer)
   if (state === 'sealing' || replicas.length !== assignment.length) return false
   return replicas.every(
     ({ nodeId, diskId }) =>

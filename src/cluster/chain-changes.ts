@@ -23,6 +23,7 @@ import {
   isArchived,
   isGivenUp,
   isOfEarlierLife,
+  isStored,
   needsNoReplica,
   type Partition,
   type Placement,
@@ -31,6 +32,7 @@ import {
   type SealReason,
   type Segment,
   unsealed,
+  wantedOfOpen,
   writesToCache,
 } from '../chain/segment.ts'
 import { withArchive, withoutArchive, withoutCopies } from './archived-segments.ts'
@@ -53,6 +55,8 @@ export interface ChangeContext {
   readonly nowMs: number
   /** The id of a segment that the change makes; it is used up if `Changed.takesSegmentId`. */
   readonly nextSegmentId: SegmentId
+  /** The journal of this writer; `fresh` where it has none yet. Left out where no topic is stored. */
+  readonly journalOf?: (next: Placement, fresh: SegmentId) => number
 }
 
 export interface Changed {
@@ -227,6 +231,7 @@ export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incar
   const copy = segment?.replicas[0]
   if (segment?.state !== 'open' || segment.replicas.length !== 1) return partition
   if (copy?.nodeId !== nodeId || copy.diskId !== diskId || writesToCache(segment)) return partition
+  if (isStored(segment)) return partition
   const nextEpoch = partition.nextEpoch + 1
   const resumed: Segment = { ...segment, writer: nodeId, writerIncarnation: incarnation, writeEpoch: nextEpoch }
   const version = partition.version + 1
@@ -238,6 +243,7 @@ function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>):
   const segment = unsealed(partition)
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
   if (segment.writeEpoch !== change.epoch) return refused('STALE', `the segment’s epoch is ${segment.writeEpoch}`)
+  if (isStored(segment)) return refused('INVALID', 'a stored segment ends when its journal is taken in')
   const recoveryEpoch = partition.nextEpoch + 1
   const sealing: Segment = { ...segment, state: 'sealing', recoveryEpoch }
   return changed({ ...partition, nextEpoch: recoveryEpoch, chain: withLast(partition, sealing) }, recoveryEpoch)
@@ -301,7 +307,6 @@ function seal(
   return { ...segment, state: 'sealed', end, bytes, maxTimestamp, checksum }
 }
 
-/** An empty segment leaves nothing to keep: the next takes its place, so that a flapping node does not lengthen the chain. */
 function sealThenOpen(
   partition: Partition,
   parts: {
@@ -312,10 +317,14 @@ function sealThenOpen(
   },
 ): Changed {
   const { sealed, leaderEpoch, next, context } = parts
+  return open(withSealed(partition, sealed), { base: sealed.end as Offset, leaderEpoch, next }, context)
+}
+
+/** An empty segment leaves nothing to keep: the next takes its place, so that a flapping node does not lengthen the chain. */
+export function withSealed(partition: Partition, sealed: Segment): Partition {
   const before = partition.chain.slice(0, -1)
   const chain = sealed.end === sealed.base ? before : [...before, sealed]
-  const rest = withoutGone(withExpired({ ...partition, chain }, chain.at(-1)))
-  return open(rest, { base: sealed.end as Offset, leaderEpoch, next }, context)
+  return withoutGone(withExpired({ ...partition, chain }, chain.at(-1)))
 }
 
 /**
@@ -337,12 +346,13 @@ function withExpired(partition: Partition, kept: Segment | undefined): Partition
 function open(
   partition: Partition,
   parts: { readonly base: Offset; readonly leaderEpoch: LeaderEpoch; readonly next: Placement },
-  { nextSegmentId, nowMs }: ChangeContext,
+  { nextSegmentId, nowMs, journalOf }: ChangeContext,
 ): Changed {
   const { base, leaderEpoch, next } = parts
   const writeEpoch = partition.nextEpoch + 1
   const segment = openSegment({ id: nextSegmentId, base, leaderEpoch, writeEpoch, next, nowMs })
-  const chain = [...partition.chain, segment]
+  const journal = partition.config.flush === 'store' ? journalOf?.(next, nextSegmentId) : undefined
+  const chain = [...partition.chain, journal === undefined ? segment : { ...segment, journal }]
   return {
     ok: true,
     partition: { ...partition, nextEpoch: writeEpoch, leaderEpoch, chain },
@@ -419,11 +429,12 @@ function whyNotSameBoot(replicas: readonly Replica[], { nodes }: ChangeContext):
   return null
 }
 
-function whyNotPlaced(config: ReplicationConfig, next: Placement, { nodes }: ChangeContext): Refused | null {
+function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: ChangeContext): Refused | null {
+  const config = wantedOfOpen(wanted)
   const { replicas, writer } = next
   const copies = replicas.length
   if (new Set(replicas.map(replica => replica.nodeId)).size !== copies) return refused('INVALID', 'a node has one copy')
-  const misfit = whyNotRoles(next, nodes)
+  const misfit = config.flush === 'store' ? whyNotStored(next, nodes) : whyNotRoles(next, nodes)
   if (misfit !== null) return misfit
   if (copies > config.replicas) return refused('INVALID', `the topic wants ${config.replicas} copies`)
   if (copies < config.minInsync) return refused('INVALID', `the topic wants at least ${config.minInsync} copies`)
@@ -443,6 +454,11 @@ function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | 
   return writesToCache(next) && !mayCache ? refused('INVALID', 'the writer has a copy') : null
 }
 
+function whyNotStored(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+  if (nodes.get(next.writer)?.role === 'storage') return refused('STALE', 'a node has another role')
+  return writesToCache(next) ? refused('INVALID', 'the writer is the only replica of a stored segment') : null
+}
+
 // ── copies of sealed segments
 
 /** A copy was made, or completed; it stands for the node's earlier one on another disk. */
@@ -452,7 +468,7 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
   if (segment === undefined) return refused('UNKNOWN', 'there is no such segment')
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   // A copy that was begun before comes too late: else all the others would be made again.
-  if (needsNoReplica(segment)) return refused('STALE', 'no node has to keep the segment any more')
+  if (needsNoReplica(segment) || isStored(segment)) return refused('STALE', 'no node has to keep the segment any more')
   const refusal = whyNotSameBoot([replica], context)
   if (refusal !== null) return refusal
   const replicas = withReplica(segment.replicas, replica)
@@ -525,7 +541,7 @@ export function completeCopies(segment: Segment, { nodes }: Pick<ChangeContext, 
 
 /** Sealed, with no complete replica on a disk that still exists, and not whole in the archive. A node that is down still has its disk. */
 export function isLost(segment: Segment, context: Pick<ChangeContext, 'nodes'>): boolean {
-  if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment)) return false
+  if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment) || isStored(segment)) return false
   return completeCopies(segment, context) === 0
 }
 
@@ -556,6 +572,7 @@ function replaceSealed(
   }
   if (run.some(segment => segment.state !== 'sealed')) return refused('INVALID', 'only sealed segments are compacted')
   if (run.some(isGivenUp)) return refused('INVALID', 'a segment that was given up is not compacted')
+  if (run.some(isStored)) return refused('INVALID', 'a stored segment is not compacted')
   // The chain is the memory of which leader epoch began where.
   if (oldest.leaderEpoch !== newest.leaderEpoch) return refused('INVALID', 'a segment has one leader epoch')
   const { replicas, id = 0 as SegmentId } = compacted
@@ -628,7 +645,7 @@ function changeSegment(
 function advanceStart(partition: Partition, offset: Offset, { nodes }: ChangeContext): Changed | Refused {
   if (offset < partition.logStartOffset) return refused('INVALID', 'the log start does not go back')
   const newest = partition.chain.findLast(({ end }) => end !== null)
-  const mayMove = partition.config.replicas > 1 || nodes.size > 1
+  const mayMove = partition.config.replicas > 1 || nodes.size > 1 || partition.chain.slice(-2).some(isStored)
   const kept = mayMove ? newest : undefined
   return changed(withoutGone(withExpired({ ...partition, logStartOffset: offset }, kept)))
 }
@@ -644,7 +661,7 @@ function dropSegments(partition: Partition, through: SegmentId): Changed | Refus
 }
 
 /** A deleted segment is forgotten with its last copy, or at once where only the archive had it; from the front, so that the chain has no gap. */
-function withoutGone(partition: Partition): Partition {
+export function withoutGone(partition: Partition): Partition {
   const isGone = ({ state, replicas }: Segment) => state === 'deleting' && replicas.length === 0
   const first = partition.chain.findIndex(segment => !isGone(segment))
   return first <= 0 ? partition : { ...partition, chain: partition.chain.slice(first) }
@@ -654,7 +671,7 @@ function segmentOf({ chain }: Partition, id: SegmentId): Segment | undefined {
   return chain.find(segment => segment.id === id)
 }
 
-function withSegment(partition: Partition, segment: Segment): Partition {
+export function withSegment(partition: Partition, segment: Segment): Partition {
   const at = partition.chain.findIndex(({ id }) => id === segment.id)
   return { ...partition, chain: partition.chain.with(at, segment) }
 }

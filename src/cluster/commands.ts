@@ -77,10 +77,12 @@ export const repairs = 10
 export const dynamicConfigs = 10
 /** Nodes that join, drain and leave. It came in the same release as repairs. */
 export const elastic = 10
+/** Topics that are acknowledged by the object store, and the metadata's log there. */
+export const diskless = 11
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */
-export const newestFeatureLevel = repairs
+export const newestFeatureLevel = diskless
 
 /** What a program says that meets metadata of a newer one; `what` is its beginning. */
 export function tooNew(what: string): TidelogError {
@@ -366,6 +368,39 @@ export const commandTables = {
     0,
     elastic,
   ),
+  /** What a takeover needs of a journal from now on (`journals.ts`); `version` is the journal's. */
+  trimJournal: row(
+    60,
+    'TrimJournal',
+    { journal: int64, version: int64, from: int64, shared: array(string) },
+    0,
+    diskless,
+  ),
+  /** The journal's writer cannot go on with it. A journal is also closed when its node is down or registers again. */
+  closeJournal: row(61, 'CloseJournal', { journal: int64 }, 0, diskless),
+  /** What a takeover has found. `isCut`: records may be missing, and an operator has accepted that. `next` has one placement or none. */
+  takeIn: row(
+    62,
+    'TakeIn',
+    {
+      journal: int64,
+      segments: array(
+        struct({
+          ...partition,
+          segment: segmentId,
+          bytes: int64,
+          maxTimestamp: int64,
+          checksum: uint32,
+          isCut: bool,
+          archive: array(archivedRange),
+          next: array(placement),
+        }),
+      ),
+      nowMs: int64,
+    },
+    0,
+    diskless,
+  ),
 } as const
 
 type Tables = typeof commandTables
@@ -397,6 +432,7 @@ const namesByType = new Map<number, CommandName>(
 
 /** The feature level that a command needs: its row's, or a higher one for what only newer programs can read in it. */
 export function levelOf(command: Command): number {
+  if ('replication' in command && command.replication?.flush === 'store') return diskless
   if (hasAssignments(command)) return assignedReplicas
   if (hasOwnId(command) || beginsTransactions(command)) return compaction
   return isArchivedWhole(command) ? archives : commandTables[command.do].level

@@ -661,7 +661,9 @@ describe('the state machine', () => {
             if (!topic.isDeleting) assert.equal(m.metadata.byName.get(topic.name), topic.id)
             topic.partitions.forEach((partition, i) => {
               const was = versions.get(topic.id)?.[i]
-              if (was !== undefined) assert.ok(partition.version === was || partition.version === was + 1)
+              // It begins a life, and then gives up what is lost.
+              const steps = command.do === 'recoverCluster' ? 2 : 1
+              if (was !== undefined) assert.ok(partition.version === was || partition.version === was + steps)
               checkChain(partition)
               for (const segment of partition.chain) segmentIds.add(segment.id)
             })

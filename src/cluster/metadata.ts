@@ -11,6 +11,7 @@
  * This file holds the state and keeps what follows from it (checksum, loads, condemned objects) in step. What a command means is in
  * `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`, `broker-configs.ts` and `security-state.ts`.
  */
+
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import {
@@ -33,6 +34,8 @@ import {
 } from './chain-changes.ts'
 import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
 import { setNodeState } from './departures.ts'
+import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
+import { Journals } from './journals.ts'
 import { beginLife, setStore } from './lives.ts'
 import { recoverCluster, recoverPartition, shortenReplica } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
@@ -118,6 +121,7 @@ export class Metadata {
    * true. As many as retention passes while the store is away.
    */
   readonly condemned = new Map<string, number>()
+  readonly journals = new Journals()
   /** Of the object store, without secrets; empty where there never was one. */
   storeUrl = ''
   /** How often the cluster was restored from its store, or has gone on from an older state. */
@@ -140,7 +144,9 @@ export class Metadata {
     const before = this.outcomes.get(requestId)
     if (before !== undefined) return before
     const refusal = this.#whyNotYet(levelOf(command)) ?? this.#whyTooOld(seen)
-    return this.#remember(requestId, refusal ?? this.#perform(command, requestId))
+    const outcome = refusal ?? this.#perform(command, requestId)
+    if (outcome.ok) followJournals(this)
+    return this.#remember(requestId, outcome)
   }
 
   /** Reads a command and applies it; throws an error with a sentence where going on would mean to guess. */
@@ -240,6 +246,21 @@ export class Metadata {
     this.#setTopic({ ...topic, version: topic.version + 1, partitions })
   }
 
+  /** New records of many partitions, at the cost of one change of each topic. */
+  putPartitions(changed: Iterable<{ readonly id: PartitionId; readonly partition: Partition }>): void {
+    for (const [topicId, some] of Map.groupBy(changed, ({ id }) => id.topicId)) {
+      const topic = this.topics.get(topicId) as Topic
+      const partitions = [...topic.partitions]
+      for (const { id, partition } of some) {
+        const before = partitions[id.index] as Partition
+        const after = { ...partition, version: before.version + 1 }
+        partitions[id.index] = after
+        this.#touch(id, before, after)
+      }
+      this.topics.set(topicId, { ...topic, partitions })
+    }
+  }
+
   /** Appends partitions to a topic that is there. */
   addPartitions(topic: Topic, added: readonly Partition[]): void {
     this.#setTopic({ ...topic, version: topic.version + 1, partitions: [...topic.partitions, ...added] })
@@ -337,6 +358,12 @@ export class Metadata {
         return this.#change(command, partition => shortenReplica(this, partition, command))
       case 'forgetObjects':
         return this.#forgetObjects(command.keys)
+      case 'trimJournal':
+        return trimJournal(this, command)
+      case 'closeJournal':
+        return closeJournal(this, command.journal)
+      case 'takeIn':
+        return takeIn(this, command)
       case 'setStore':
         return setStore(this, command)
       case 'beginLife':
@@ -425,6 +452,7 @@ export class Metadata {
 
   #account(id: PartitionId, before: Partition | null, after: Partition | null): void {
     this.#checksum.partitionChanged(id, before, after)
+    this.journals.partitionChanged(id, before, after)
     if (before !== null) this.#condemnForgotten(id, before, after)
     this.#touched.set(partitionKey(id), id)
   }

@@ -2,6 +2,7 @@
  * The whole metadata as one record (docs/formats/metadata.md): what a follower that lags gets from the leader, and what lies in
  * the file `metadata` together with Raft's place in it. A restore is equal to what was saved, byte for byte.
  */
+
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
@@ -38,6 +39,7 @@ import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { wantedOf } from './assignment.ts'
 import { archives, newestFeatureLevel, security, tooNew } from './commands.ts'
+import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { oneCopy } from './one-copy.ts'
 import type { Outcome, Refusal } from './outcome.ts'
@@ -86,6 +88,19 @@ const segmentTable = struct({
   archive: since(1, array(archivedRange), []),
   createdAtMs: int64,
   sealReason: since(1, sealReason, 'none'),
+  /** 0 where it is not stored. */
+  journal: tagged(0, 1, int64, 0),
+})
+
+const journalTable = struct({
+  id: int64,
+  nodeId,
+  incarnation: int64,
+  store: string,
+  state: string as unknown as Type<JournalState>,
+  version: int64,
+  from: int64,
+  shared: array(string),
 })
 
 const nodeTable = struct({
@@ -161,6 +176,7 @@ export const metadataState = message({
     lostDisks: tagged(0, 3, array(diskId), []),
     brokerConfigsVersion: tagged(1, 3, int64, 0),
     brokerConfigs: tagged(2, 3, array(struct({ scope: int32, configs: topicConfigs })), []),
+    journals: tagged(10, 3, array(journalTable), []),
   },
 })
 
@@ -306,6 +322,7 @@ function draftOf(metadata: Metadata): StateDraft {
     condemned: [...metadata.condemned].map(([key, applied]) => ({ key, applied })),
     ...draftOfSecurity(metadata.security),
     lostDisks: [...metadata.lostDisks],
+    journals: [...metadata.journals.records.values()],
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
   }
@@ -329,6 +346,7 @@ function restore(state: Decoded): Metadata {
   for (const { id, ...node } of state.nodes) metadata.nodes.set(id, node)
   for (const { id, incarnation } of state.removedNodes) metadata.removedNodes.set(id, incarnation)
   for (const lost of state.lostDisks) metadata.lostDisks.add(lost)
+  for (const journal of state.journals) metadata.journals.records.set(journal.id, journal)
   for (const topic of state.topics) metadata.putTopic(topic)
   for (const row of state.outcomes) metadata.putOutcome(row.requestId, toOutcome(row))
   metadata.storeUrl = state.storeUrl
@@ -389,7 +407,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
   const counters = { featureLevel: 1, applied: outcomes.length, nextSegmentId, nextProducerId }
   const store = { storeUrl: '', era: 0, restoredFrom: 0 as SegmentId, condemned: [], users: [], acls: [], quotas: [] }
   const members = { nodes: file.nodes, removedNodes: [], lostDisks: [], brokerConfigsVersion: 0, brokerConfigs: [] }
-  return restore({ ...counters, ...store, ...members, topics: topics.map(toTopic), outcomes })
+  return restore({ ...counters, ...store, ...members, journals: [], topics: topics.map(toTopic), outcomes })
 }
 
 function toTopic(row: StateBody['topics'][number]): Topic {
@@ -436,5 +454,6 @@ function toSegment(row: StateBody['topics'][number]['partitions'][number]['chain
     archive: row.archive,
     createdAtMs: row.createdAtMs,
     sealReason: row.sealReason,
+    ...(row.journal === 0 ? null : { journal: row.journal }),
   }
 }

@@ -5,8 +5,10 @@
  *
  * The digests mix numbers and text by 32-bit arithmetic. They find faults of programs, not forgeries.
  */
+
 import type { TopicId } from '../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
+import type { Journal } from './journals.ts'
 import type { Metadata, Topic } from './metadata.ts'
 import type { Outcome } from './outcome.ts'
 
@@ -87,6 +89,7 @@ function digestOfCounters(metadata: Metadata): number {
   }
   for (const [nodeId, incarnation] of metadata.removedNodes) digest = mix(mix(digest, nodeId), incarnation)
   for (const diskId of metadata.lostDisks) digest = mixText(digest, diskId)
+  for (const journal of metadata.journals.records.values()) digest = mix(digest, digestOfJournal(journal))
   const { version, scopes } = metadata.brokerConfigs
   // Earlier releases come to the same checksum as long as no broker config was ever changed.
   if (version > 0) digest = mix(digest, version)
@@ -97,6 +100,17 @@ function digestOfCounters(metadata: Metadata): number {
   // Programs that know of no store come to the same where there is none.
   const { storeUrl, era, restoredFrom } = metadata
   return storeUrl === '' && era === 0 ? digest : mixAll(mixText(digest, storeUrl), [era, restoredFrom])
+}
+
+const journalDigests = new WeakMap<Journal, number>()
+
+function digestOfJournal(journal: Journal): number {
+  const { id, nodeId, incarnation, store, state, version, from, shared } = journal
+  const digest =
+    journalDigests.get(journal) ??
+    [store, state, ...shared].reduce(mixText, mixAll(7, [id, nodeId, incarnation, version, from]))
+  journalDigests.set(journal, digest)
+  return digest
 }
 
 function digestOfTopic(topic: Topic): number {
@@ -131,6 +145,7 @@ function mixSegment(seed: number, segment: Segment): number {
     digest = mixAll(digest, [range.position, range.length, range.base, range.end, range.crc])
     digest = mixText(mixText(digest, range.object), range.etag)
   }
+  if (segment.journal !== undefined) digest = mix(digest, segment.journal)
   return mix(digest, segment.complete?.length ?? -1)
 }
 

@@ -160,8 +160,15 @@ function readAssignments(
   return found
 }
 
-export function changeContext({ nodes, nextSegmentId }: Metadata, nowMs: number): ChangeContext {
-  return { nodes, nowMs, nextSegmentId: nextSegmentId as SegmentId }
+export function changeContext({ nodes, nextSegmentId, journals }: Metadata, nowMs: number): ChangeContext {
+  // A journal that this command begins has no record until the command is done.
+  const begun = new Map<NodeId, number>()
+  const journalOf = ({ writer, writerIncarnation }: Placement, fresh: SegmentId) => {
+    const id = begun.get(writer) ?? journals.openOf(writer, writerIncarnation)?.id ?? fresh
+    begun.set(writer, id)
+    return id
+  }
+  return { nodes, nowMs, nextSegmentId: nextSegmentId as SegmentId, journalOf }
 }
 
 function whyNotReplicated({ replicas, minInsync }: ReplicationConfig): Refused | null {

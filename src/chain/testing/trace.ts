@@ -17,6 +17,8 @@ export function eventText(names: Names, event: ChainEvent): string {
       return `segments up to s${event.newest}`
     case 'written':
       return `written s${event.segment} end=${event.end}`
+    case 'journaled':
+      return `journaled segment=${event.segment} end=${event.end}`
     case 'loaded':
       return `loaded s${event.segment}`
     case 'message':

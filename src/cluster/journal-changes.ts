@@ -1,0 +1,154 @@
+/** The commands that trim, close and take in a journal, and what follows for journals from every other command. */
+import type { Offset } from '../base/ids.ts'
+import {
+  archivedEnd,
+  isInJournal,
+  type Partition,
+  type PartitionId,
+  type PartitionKey,
+  partitionKey,
+  type Segment,
+} from '../chain/segment.ts'
+import { folderOfShared, withArchive } from './archived-segments.ts'
+import { changePartition, givenUp, withoutGone, withSealed, withSegment } from './chain-changes.ts'
+import type { CommandOf } from './commands.ts'
+import { folderOfJournal, type Journal, type JournalSegment } from './journals.ts'
+import type { Metadata } from './metadata.ts'
+import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import { changeContext } from './topic-changes.ts'
+
+/** So a takeover gives a segment a bounded number of ranges. */
+export const sharedObjectsMax = 64
+
+/** Refused once the journal is closed: a takeover may be reading what the trim would let go. */
+export function trimJournal(
+  { journals }: Metadata,
+  { journal: id, version, from, shared }: CommandOf<'trimJournal'>,
+): Outcome {
+  const journal = journals.records.get(id)
+  if (journal?.state !== 'open') return refused('STALE', 'the journal is closed')
+  if (journal.version !== version) return refused('STALE', `the journal is at version ${journal.version}`)
+  if (from < journal.from) return refused('INVALID', 'what was trimmed stays so')
+  if (shared.length > sharedObjectsMax) return refused('INVALID', 'the journal has too many shared objects')
+  journals.records.set(id, { ...journal, version: version + 1, from, shared })
+  return done()
+}
+
+/** Its open segments take no more commands of their writer, and no cache copy is trusted any more. */
+export function closeJournal(metadata: Metadata, id: number): Outcome {
+  const journal = metadata.journals.records.get(id)
+  if (journal?.state !== 'open') return done()
+  metadata.journals.records.set(id, { ...journal, state: 'closed' })
+  const changes = new PartitionChanges(metadata)
+  for (const { partition: at, segment } of metadata.journals.segmentsOf(id)) {
+    const partition = changes.get(at)
+    if (partition?.chain.some(one => one.id === segment.id) !== true) continue
+    const closed: Segment = segment.end === null ? { ...segment, state: 'sealing' } : withoutCache(segment)
+    changes.set(at, withoutGone(withSegment(partition, closed)))
+  }
+  changes.apply()
+  return done()
+}
+
+type Taken = CommandOf<'takeIn'>['segments'][number]
+
+/**
+ * Segments of a closed journal get their ends and ranges. Those that were taken in or deleted meanwhile are passed over, and the outcome is the
+ * number of the others. Where a placement is missing or stale, the controller opens the next segment.
+ */
+export function takeIn(metadata: Metadata, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
+  const state = metadata.journals.records.get(journal)?.state
+  if (state === 'open') return refused('INVALID', 'the journal is not closed')
+  const changes = new PartitionChanges(metadata)
+  const context = changeContext(metadata, nowMs)
+  let { nextSegmentId } = context
+  let count = 0
+  for (const taken of segments) {
+    const at = { topicId: taken.topicId, index: taken.partition }
+    const partition = changes.get(at)
+    const segment = partition?.chain.findLast(({ id }) => id === taken.segment)
+    if (partition === null || segment?.journal !== journal || !isInJournal(segment)) continue
+    const after = withTaken(partition, segment, taken)
+    if ('ok' in after) return after
+    count++
+    const [next] = segment.end === null ? taken.next : []
+    const first = next && ({ do: 'openFirst', version: after.version, next } as const)
+    const opened = first && changePartition(after, first, { ...context, nextSegmentId })
+    if (opened?.ok === true) nextSegmentId++
+    changes.set(at, opened?.ok === true ? opened.partition : after)
+  }
+  metadata.nextSegmentId = nextSegmentId
+  changes.apply()
+  return done(count)
+}
+
+function withTaken(partition: Partition, segment: Segment, taken: Taken): Partition | Refused {
+  const { archive, bytes, maxTimestamp, checksum, isCut } = taken
+  const end = archivedEnd({ archive, base: segment.base })
+  const sealReason = isCut ? 'forced recovery' : 'recovery'
+  const sealed: Segment =
+    segment.end === null ? { ...segment, state: 'sealed', end, bytes, maxTimestamp, checksum, sealReason } : segment
+  // What its writer had begun to upload is replaced.
+  const archived = withArchive({ ...withoutCache(sealed), archive: [] }, archive)
+  if ('ok' in archived) return archived
+  const isShort = end < (segment.end ?? partition.logStartOffset)
+  if (isShort && !isCut) return refused('INVALID', 'records that were committed are missing')
+  if (segment.end !== null) return withSegment(partition, isShort ? givenUp(archived) : archived)
+  return withSealed({ ...partition, logStartOffset: Math.min(partition.logStartOffset, end) as Offset }, archived)
+}
+
+const withoutCache = (segment: Segment): Segment => ({ ...segment, replicas: [], complete: [] })
+
+/** After every command: journals begin, are closed when their writer is gone, and have their objects condemned. */
+export function followJournals(metadata: Metadata): void {
+  const { journals } = metadata
+  if (journals.isEmpty) return
+  for (const id of journals.unrecorded()) {
+    const [{ segment }] = journals.segmentsOf(id) as [JournalSegment]
+    const writer = { nodeId: segment.writer, incarnation: segment.writerIncarnation }
+    journals.records.set(id, { id, ...writer, store: '', state: 'open', version: 0, from: 0, shared: [] })
+  }
+  for (const journal of journals.records.values()) {
+    if (journal.state === 'open' && !hasWriter(metadata, journal)) closeJournal(metadata, journal.id)
+  }
+  // This command is counted when it is done.
+  const applied = metadata.applied + 1
+  for (const journal of journals.records.values()) {
+    const { id, state, store } = journal
+    if (state === 'open' || journals.pendingCount(id) > 0) continue
+    if (state === 'closed') {
+      journals.records.set(id, { ...journal, state: 'taken in', shared: [] })
+      if (store === '') metadata.condemn(folderOfJournal(id), applied)
+    }
+    if (journals.isUsed(id)) continue
+    journals.records.delete(id)
+    metadata.condemn(folderOfShared(id), applied)
+  }
+}
+
+function hasWriter({ nodes }: Metadata, { nodeId, incarnation }: Journal): boolean {
+  const node = nodes.get(nodeId)
+  return node?.isUp === true && node.incarnation === incarnation
+}
+
+/** Changes of many partitions, made together or not at all. */
+class PartitionChanges {
+  readonly #metadata: Metadata
+  readonly #changed = new Map<PartitionKey, { readonly id: PartitionId; readonly partition: Partition }>()
+
+  constructor(metadata: Metadata) {
+    this.#metadata = metadata
+  }
+
+  get(id: PartitionId): Partition | null {
+    return this.#changed.get(partitionKey(id))?.partition ?? this.#metadata.partition(id)
+  }
+
+  set(id: PartitionId, partition: Partition): void {
+    this.#changed.set(partitionKey(id), { id, partition })
+  }
+
+  apply(): void {
+    this.#metadata.putPartitions(this.#changed.values())
+  }
+}

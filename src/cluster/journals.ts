@@ -1,0 +1,109 @@
+/**
+ * The journals in the object store, as the metadata knows them (docs/internals/diskless.md). A journal belongs to one incarnation of a node,
+ * and begins with the first stored segment that is opened there. It takes that segment's id, so no cluster generation reuses it.
+ *
+ *     open ──(its writer is gone, or closeJournal)──► closed ──(takeIn)──► taken in ──(no range is in its shared objects)──► gone
+ *
+ * This file has the records and an index of their segments. The commands are in `journal-changes.ts`.
+ */
+import type { NodeId, SegmentId } from '../base/ids.ts'
+import { isInJournal, type Partition, type PartitionId, type Segment } from '../chain/segment.ts'
+import { changedSegments, isShared } from './archived-segments.ts'
+
+export type JournalState = 'open' | 'closed' | 'taken in'
+
+export interface Journal {
+  readonly id: number
+  readonly nodeId: NodeId
+  readonly incarnation: number
+  /** Where its numbered objects are; empty for the cluster's object store, which always has the shared objects. */
+  readonly store: string
+  readonly state: JournalState
+  /** Rises with every trim. */
+  readonly version: number
+  /** The first numbered object that a takeover needs. */
+  readonly from: number
+  /** The shared objects that a takeover needs, the oldest first. They have the records from before `from`. */
+  readonly shared: readonly string[]
+}
+
+export interface JournalSegment {
+  readonly partition: PartitionId
+  readonly segment: Segment
+}
+
+interface Uses {
+  readonly segments: Map<SegmentId, JournalSegment>
+  /** How many of them have records that only the journal has. */
+  pending: number
+}
+
+export class Journals {
+  readonly records = new Map<number, Journal>()
+  /** Derived from the chains. */
+  readonly #uses = new Map<number, Uses>()
+
+  /** The journal that this incarnation of the node writes to. */
+  openOf(nodeId: NodeId, incarnation: number): Journal | undefined {
+    for (const one of this.records.values()) {
+      if (one.state === 'open' && one.nodeId === nodeId && one.incarnation === incarnation) return one
+    }
+    return undefined
+  }
+
+  /** Segments that need the journal or its shared objects, or that have a cache copy at its writer; the oldest first. */
+  segmentsOf(id: number): JournalSegment[] {
+    return [...(this.#uses.get(id)?.segments.values() ?? [])].sort((a, b) => a.segment.id - b.segment.id)
+  }
+
+  /** Undefined where the segment is gone, or needs nothing of the journal any more. */
+  segment(id: number, segment: SegmentId): Segment | undefined {
+    return this.#uses.get(id)?.segments.get(segment)?.segment
+  }
+
+  isUsed(id: number): boolean {
+    return this.#uses.has(id)
+  }
+
+  pendingCount(id: number): number {
+    return this.#uses.get(id)?.pending ?? 0
+  }
+
+  /** Ids that segments name and that have no record yet. */
+  unrecorded(): number[] {
+    return [...this.#uses.keys()].filter(id => !this.records.has(id)).sort((a, b) => a - b)
+  }
+
+  get isEmpty(): boolean {
+    return this.records.size + this.#uses.size === 0
+  }
+
+  partitionChanged(partition: PartitionId, before: Partition | null, after: Partition | null): void {
+    if (this.isEmpty && before !== null && after?.chain.at(-1)?.journal === undefined) return
+    const { old, now } = changedSegments(before?.chain ?? [], after?.chain ?? [])
+    for (const segment of old) this.#remove(segment)
+    for (const segment of now) this.#add(partition, segment)
+  }
+
+  #add(partition: PartitionId, segment: Segment): void {
+    const { journal, replicas, state, archive } = segment
+    if (journal === undefined) return
+    const isPending = isInJournal(segment)
+    if (!isPending && replicas.length === 0 && (state === 'deleting' || !archive.some(isShared))) return
+    const uses = this.#uses.get(journal) ?? { segments: new Map(), pending: 0 }
+    this.#uses.set(journal, uses)
+    uses.segments.set(segment.id, { partition, segment })
+    if (isPending) uses.pending++
+  }
+
+  #remove(segment: Segment): void {
+    const { journal = 0 } = segment
+    const uses = this.#uses.get(journal)
+    if (uses?.segments.delete(segment.id) !== true) return
+    if (isInJournal(segment)) uses.pending--
+    if (uses.segments.size === 0) this.#uses.delete(journal)
+  }
+}
+
+/** As the list of condemned objects names them. */
+export const folderOfJournal = (id: number): string => `j/${id}/`
