@@ -8,7 +8,7 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
-import type { Command } from '../cluster/commands.ts'
+import { type Command, diskless } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { Timer } from '../io/clock.ts'
@@ -188,6 +188,6 @@ export class StoredMetadata {
 
 /** Whether clients were promised that the cluster survives the loss of all disks. */
 export function livesInStore({ topics, featureLevel }: Metadata): boolean {
-  if (featureLevel < 11) return false
+  if (featureLevel < diskless) return false
   return [...topics.values()].some(({ replication }) => (replication.flush as string) === 'store')
 }

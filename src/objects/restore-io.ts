@@ -17,6 +17,8 @@ export interface RestoreIo {
   readonly nowMs: number
   /** Filled with what coordinators of transactions have in the store, where that is needed. Left out: nobody knows how one ended. */
   readonly outcomes?: TransactionOutcomes
+  /** Go on where a part of the metadata log is missing. */
+  readonly acceptDataLoss?: boolean
   /** For people: what could not be used. */
   readonly warn: (message: string) => void
 }

@@ -2,7 +2,7 @@
  * An empty disk gets the state of the cluster that the store has. In this order, which makes of several restores at a time, and of an old
  * node that still runs, one truth (`objects/store-ownership.ts`):
  *
- *     list m/ ──► claim the next era ──► list again, choose the newest copy ──► take in younger uploads ──► metadata ──► identity
+ *     list m/ ──► claim the next era ──► list again, choose the newest copy ──► apply the log ──► take in younger uploads ──► metadata ──► identity
  *
  * Cut off anywhere it leaves a claim that nobody uses, and a directory without identity; the next one begins anew.
  */
@@ -10,6 +10,7 @@ import { TidelogError } from '../base/errors.ts'
 import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../base/ids.ts'
 import { emptyRope } from '../base/rope.ts'
 import { partitionKey } from '../chain/segment.ts'
+import { diskless } from '../cluster/commands.ts'
 import { type NodeIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
 import { skippedBetween } from '../cluster/lives.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -19,6 +20,7 @@ import type { ObjectStore } from '../io/object-store.ts'
 import { saveWhole } from '../log/whole-file.ts'
 import { type ClusterId, claimKey } from './keys.ts'
 import { listMetadata } from './metadata-folder.ts'
+import { isAfter, listLogAfter, replayLog } from './metadata-log.ts'
 import { type ClusterCopy, decodeClusterCopy } from './metadata-snapshot.ts'
 import { type Kept, restoredIncarnation, restoredMetadata, type TopicLoss } from './restore.ts'
 import { isLost, type RestoreIo } from './restore-io.ts'
@@ -36,8 +38,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   const { store, disk, random } = io
   const identity = { ...newIdentity(random, 0 as NodeId), clusterId: clusterId as TopicId }
   const era = await claimEra(store, clusterId, { diskId: identity.diskId, isOurs: () => false })
-  const { copy, key } = await newestCopy(io, clusterId, await listMetadata(store, clusterId))
-  const state = decodeMetadata(copy.saved.state)
+  const { copy, key, state } = await newestState(io, clusterId, era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
   // No life has this incarnation: the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
@@ -91,6 +92,29 @@ const contested = (clusterId: ClusterId) =>
     'REFUSED',
     `cluster ${topicIdText(clusterId as TopicId)} is being restored by another process; if that restore fails, start again`,
   )
+
+/** The newest snapshot with the log after it. `era` is claimed: whatever a leader has called stored is in the store by now. */
+async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
+  const found = await listMetadata(io.store, clusterId)
+  const { copy, key } = await newestCopy(io, clusterId, found)
+  const state = decodeMetadata(copy.saved.state)
+  const log = await listLogAfter(io.store, clusterId, key)
+  if (log.some(one => one.era >= era)) throw contested(clusterId)
+  await replayLog(io, clusterId, state, log)
+  // Below that level a restore has always gone back to an older snapshot: nothing was promised about the newest.
+  if (log.length === 0 && state.featureLevel < diskless) return { copy, key, state }
+  const newest = found.copies.at(-1) as CopyKey
+  const later = [...log, { ...newest, first: 0, last: newest.applied }].findLast(one => isAfter(one, state))
+  if (later !== undefined) {
+    const gap = `the metadata in the store ends at command ${state.applied} of era ${state.era}, but ${later.key} shows that there were more: a snapshot or a part of the log is missing or corrupt`
+    if (io.acceptDataLoss !== true) {
+      const advice = 'put that object back, or start with --accept-data-loss to continue without the later changes'
+      throw new TidelogError('CONFIG', `${gap}; ${advice}`)
+    }
+    io.warn(`${gap}; later topics, configs, users and records are lost`)
+  }
+  return { copy, key, state }
+}
 
 /** Those that are damaged are passed over. One that a newer program wrote is not: what it says would be lost. */
 async function newestCopy(

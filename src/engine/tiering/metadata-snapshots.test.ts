@@ -36,7 +36,15 @@ class Life {
       const { isLeader } = this
       const raft = { applied: 5, term: 3, snapshot: null, termOf: () => 3, membership: [], votedFor: null }
       const peer = { nodeId, diskId: disk(0xd1), incarnation }
-      return { isRegistered: true, isLeader, leader: isLeader ? 1 : 2, metadata, raft, peer } as never as CopiedNode
+      return {
+        isRegistered: true,
+        isLeader,
+        leader: isLeader ? 1 : 2,
+        metadata,
+        raft,
+        peer,
+        stored: {},
+      } as never as CopiedNode
     }
     this.copies = new MetadataCopies({
       store,

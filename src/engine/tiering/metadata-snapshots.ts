@@ -6,6 +6,8 @@
  * The first list of each life, and every later one, also says whether this life still counts (`objects/store-ownership.ts`). If it does not,
  * nothing is done in the store any more: `isOpen` is false, and whoever uploads, releases or deletes asks it first.
  *
+ * From feature level 11 on, changes go to the store as a log (`metadata-log.ts`), and snapshots are rare.
+ *
  * A clean stop makes a last copy, so that what changed just before it is not lost with the disk.
  */
 
@@ -41,6 +43,7 @@ import {
   standingOf,
 } from '../../objects/store-ownership.ts'
 import type { Topic } from '../api/storage.ts'
+import { MetadataLog } from './metadata-log.ts'
 import type { ArchiveParts, MetadataCopiesView } from './parts.ts'
 import { StoreWarnings } from './store-warnings.ts'
 
@@ -68,7 +71,10 @@ interface OlderDirectory {
 }
 
 /** What copies are made of. */
-export type CopiedNode = Pick<Node, 'isRegistered' | 'isLeader' | 'leader' | 'metadata' | 'raft' | 'peer'>
+export type CopiedNode = Pick<
+  Node,
+  'isRegistered' | 'isLeader' | 'leader' | 'metadata' | 'raft' | 'peer' | 'stored' | 'catchUp'
+>
 
 interface StoredCopy {
   readonly applied: number
@@ -80,6 +86,12 @@ interface StoredCopy {
 const keptCopies = 3
 /** When nothing but high watermarks has changed. */
 const watermarksMs = 60_000
+/** The same beside a log. Only the report of a restore uses them. */
+const watermarksBesideLogMs = 900_000
+/** Between two puts that something waits for. */
+const wantedMs = 250
+/** After a failed one. */
+const wantedRetryMsMax = 1000
 /** When nothing has changed but how far the scrubber has come. */
 const scrubbedMs = 86_400_000
 const retryMsMin = 100
@@ -90,7 +102,9 @@ export class MetadataCopies implements MetadataCopiesView {
   scrubbed: ScrubPlace | null = null
   readonly #parts: MetadataCopiesParts
   readonly #warnings: StoreWarnings
+  readonly #log: MetadataLog
   #turning: Promise<void> = Promise.resolve()
+  #turnedMs = Number.NEGATIVE_INFINITY
   #isEnding = false
   #timer: Timer | null = null
   #isClosed = false
@@ -122,6 +136,7 @@ export class MetadataCopies implements MetadataCopiesView {
   constructor(parts: MetadataCopiesParts) {
     this.#parts = parts
     this.#warnings = new StoreWarnings(parts.report)
+    this.#log = new MetadataLog(parts)
   }
 
   /** Whether this life may upload, release and delete. */
@@ -136,8 +151,9 @@ export class MetadataCopies implements MetadataCopiesView {
 
   /** A copy in the store has all of the segment archived, in the objects that it has now. Who does not lead reads it when asked, and says so later. */
   saysArchived({ topicId, index }: PartitionId, id: SegmentId): boolean {
-    this.#isAsked = true
-    const partition = this.#isOpen ? this.#stored?.topics.get(topicId)?.partitions[index] : undefined
+    this.#isAsked = !this.#log.isUsed
+    const topics = this.#log.isUsed ? this.#log.storedTopics() : this.#stored?.topics
+    const partition = this.#isOpen ? topics?.get(topicId)?.partitions[index] : undefined
     const segment = partition?.chain.find(one => one.id === id)
     if (segment === undefined || !isArchived(segment)) return false
     const { chain = [] } = this.#parts.node().metadata.partition({ topicId, index }) ?? {}
@@ -147,10 +163,11 @@ export class MetadataCopies implements MetadataCopiesView {
 
   /**
    * Every copy in the store is of a state in which so many commands were applied. As long as it is not so, asking makes more copies,
-   * also when nothing changes.
+   * also when nothing changes. With a log it is enough that those commands are stored.
    */
   everyCopyHas(applied: number): boolean {
     if (!this.#isOpen) return false
+    if (this.#log.isUsed) return this.#parts.node().stored.has(applied)
     if (this.#oldest >= applied) return true
     this.#wanted = Math.max(this.#wanted, applied)
     return false
@@ -178,7 +195,20 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 
   start(): void {
+    this.#parts.node().stored.copier = { onCommand: encoded => this.#log.onCommand(encoded), wake: () => this.#wake() }
     this.#schedule(0)
+  }
+
+  /** A turn that is under way has no timer, and checks for itself when it ends. */
+  #wake(): void {
+    if (this.#timer === null || !this.#log.isWanted) return
+    this.#timer.cancel()
+    this.#schedule(this.#untilWantedMs)
+  }
+
+  get #untilWantedMs(): number {
+    const pauseMs = this.#trouble === null ? wantedMs : wantedRetryMsMax
+    return Math.max(0, this.#turnedMs + pauseMs - this.#parts.clock.monotonicMs())
   }
 
   /** Before a clean stop: copies what has changed since the newest copy. Tries once, and rejects with what the store says. */
@@ -199,7 +229,11 @@ export class MetadataCopies implements MetadataCopiesView {
   #schedule(delayMs: number): void {
     if (this.#isOver || this.#isEnding) return
     this.#timer = this.#parts.clock.setTimer(delayMs, () => {
-      this.#turning = this.#turn().then(nextMs => this.#schedule(nextMs))
+      this.#timer = null
+      this.#turnedMs = this.#parts.clock.monotonicMs()
+      this.#turning = this.#turn().then(nextMs =>
+        this.#schedule(this.#log.isWanted ? Math.min(nextMs, this.#untilWantedMs) : nextMs),
+      )
     })
   }
 
@@ -262,12 +296,18 @@ export class MetadataCopies implements MetadataCopiesView {
     if (this.#stored === null) {
       this.#isOpen = false
       this.#problem = null
+      this.#log.close()
       if (!(await this.#mayBegin())) return
+    } else if (this.#log.isUsed) {
+      if (this.#log.isOpen) await this.#log.put(() => this.#isCurrent())
+      if (this.#isOver || this.#stored === null || !(this.#log.needsSnapshot || this.#isDue())) return
     } else if (!this.#isDue()) {
       if (this.#oldest >= this.#wanted) return
       // Another snapshot pushes the oldest one out only if the store deletes. Otherwise it would add to the pile.
       if (this.#hasSurplus) return this.#pruneAgain()
     }
+    const { era } = this.#parts.node().metadata
+    const onStored = this.#log.beginSnapshot()
     const { key, copy } = await this.#put()
     const found = await this.#list()
     // What was there before has to be there still; only the very first copy finds nothing.
@@ -277,28 +317,45 @@ export class MetadataCopies implements MetadataCopiesView {
     // By that copy the next start would take an emptied store for its own.
     if (this.#isStopped && others.length === 0) await this.#parts.store.remove([key])
     if (this.#isOver) return
-    if (!found.copies.some(one => one.key === key)) {
+    const listed = found.copies.find(one => one.key === key)
+    if (listed === undefined) {
       throw new TidelogError('STORE_UNFIT', 'the object store does not list objects that were uploaded earlier')
     }
+    const isCurrent = newestEra(found) === era
+    if (isCurrent) onStored(listed.size)
     await this.#prune(found.copies)
-    this.#stored = copy
+    // Another node of this cluster has claimed an era: the next turn begins it.
+    this.#stored = isCurrent || !this.#log.isUsed ? copy : null
     this.#storedMs = this.#parts.clock.monotonicMs()
     this.#isOpen = !this.#isOver
+    if (isCurrent) await this.#log.prune(found.copies.slice(-keptCopies)[0] as CopyKey)
+  }
+
+  /** After a put of the log: no later era is claimed, and a snapshot of this era is there. Otherwise this leader begins anew, or stops. */
+  async #isCurrent(): Promise<boolean> {
+    const { era } = this.#parts.node().metadata
+    const found = await this.#list()
+    this.#judge(found)
+    if (!this.#isOver && newestEra(found) === era && found.copies.at(-1)?.era === era) return true
+    this.#stored = null
+    return false
   }
 
   #isDue(): boolean {
     const { clock, node, topics } = this.#parts
     const stored = this.#stored as StoredCopy
-    if (stored.applied !== node().metadata.applied) return true
+    if (!this.#log.isUsed && stored.applied !== node().metadata.applied) return true
     const agoMs = this.#isEnding ? Number.POSITIVE_INFINITY : clock.monotonicMs() - this.#storedMs
     if (agoMs >= scrubbedMs && stored.scrubbed !== this.scrubbed) return true
-    return agoMs >= watermarksMs && stored.readable !== sumOf(watermarksOf(topics()))
+    const pauseMs = this.#log.isUsed ? watermarksBesideLogMs : watermarksMs
+    return agoMs >= pauseMs && stored.readable !== sumOf(watermarksOf(topics()))
   }
 
   /** The first look of a life, or of a leader. */
   async #mayBegin(): Promise<boolean> {
     const { node, storeUrl } = this.#parts
     const found = await this.#list()
+    await this.#confirmLead()
     let standing = (await this.#predatesRecovery(found)) ? await this.#claim() : this.#standing(found)
     if (standing.kind === 'stopped' && standing.isEmptied === true && this.#parts.older.isAccepted)
       standing = this.#acceptEmptied()
@@ -318,6 +375,12 @@ export class MetadataCopies implements MetadataCopiesView {
     }
     if (storeUrl !== metadata.storeUrl) await this.#propose({ do: 'setStore', url: storeUrl, era })
     return true
+  }
+
+  /** With a log, a new leader writes at once. A leader that was replaced must not take that for a later history of its cluster. */
+  async #confirmLead(): Promise<void> {
+    if (!this.#log.isUsed || (await this.#parts.node().catchUp())) return
+    throw new TidelogError('TIMED_OUT', 'no majority confirms this controller')
   }
 
   async #propose(command: Command): Promise<void> {
@@ -472,9 +535,11 @@ export class MetadataCopies implements MetadataCopiesView {
     if (newest === undefined || newest.era !== node().metadata.era) return false
     const copy = await readCopy(this.#parts, newest)
     this.scrubbed = copy.scrubbed
-    const last = lastRequestIn(copy.saved.state)
+    const inLog = await this.#log.lastCommand(newest)
+    if (inLog !== null) await this.#confirmLead()
+    const last = inLog?.requestId ?? lastRequestIn(copy.saved.state)
     const { applied, outcomes } = node().metadata
-    return last !== undefined && applied - newest.applied < rememberedOutcomesMax && !outcomes.has(last)
+    return last !== undefined && applied - (inLog ?? newest).applied < rememberedOutcomesMax && !outcomes.has(last)
   }
 
   #told(trouble: string | null): void {

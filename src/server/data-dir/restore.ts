@@ -84,7 +84,15 @@ async function restore(parts: RestoreParts): Promise<void> {
   if (!settings.takeOver) await refuseIfBusy(clusterId, new Set(copies.map(({ key }) => key)), parts)
   onWait("scanning the cluster's data in the object store")
   const warn = (message: string) => log.warn({ component: 'restore' }, message)
-  const io = { store, disk, random, nowMs: clock.nowMs(), outcomes: new StoredOutcomes(), warn }
+  const io = {
+    store,
+    disk,
+    random,
+    nowMs: clock.nowMs(),
+    outcomes: new StoredOutcomes(),
+    warn,
+    acceptDataLoss: settings.acceptDataLoss,
+  }
   const nodeId = settings.cluster?.nodeId ?? settings.nodeId?.nodeId ?? null
   const restored = await restoreDisk(io, clusterId, nodeId)
   onWait(null)

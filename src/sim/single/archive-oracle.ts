@@ -10,9 +10,11 @@
 
 import { ropeOf } from '../../base/rope.ts'
 import { archivedEnd, isArchived, isGivenUp, partitionKey, type Segment } from '../../chain/segment.ts'
+import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { parseMetadataKey, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
+import { decodeCommands, parseLogKey } from '../../objects/metadata-log.ts'
 import { decodeClusterCopy } from '../../objects/metadata-snapshot.ts'
 import type { SimulatedBucket } from '../fakes/object-store.ts'
 import type { Scheduler } from '../fakes/scheduler.ts'
@@ -171,7 +173,20 @@ export class ArchiveOracle {
       const bytes = ropeOf(objects.get(key)?.bytes ?? Buffer.alloc(0))
       this.#newest = decodeMetadata(decodeClusterCopy(bytes, key, key.slice(0, key.indexOf('/'))).saved.state)
     }
+    this.#applyLog(this.#newest as Metadata)
     return this.#newest
+  }
+
+  /** From feature level 11 on, a restore goes on from the snapshot with the log. */
+  #applyLog(state: Metadata): void {
+    const { objects } = this.#world.bucket as SimulatedBucket
+    if (state.featureLevel < diskless) return
+    for (const [name, { bytes }] of objects) {
+      const key = parseLogKey(name, bytes.length)
+      if (key?.era !== state.era || key.first > state.applied + 1 || key.last <= state.applied) continue
+      const commands = decodeCommands(bytes, this.#clusterId, key)
+      for (const command of commands.slice(state.applied + 1 - key.first)) state.applyEncoded(command)
+    }
   }
 }
 

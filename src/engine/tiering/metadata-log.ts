@@ -1,0 +1,177 @@
+/**
+ * The leader's side of the metadata log in the object store, from feature level 11 on. It keeps the commands that the store lacks, and
+ * `metadata-snapshots.ts` decides when they are put:
+ *
+ *     snapshot ──► put commands ──► list m/: no later era? ──► stored (`node/stored-metadata.ts`) ──► put commands …
+ *
+ * Each leader begins with a snapshot, so it needs nothing from the leader before it. That snapshot has level 11, which also makes an older
+ * release refuse the store instead of restoring it without the log.
+ */
+import type { TopicId } from '../../base/ids.ts'
+import { decodeCommand, diskless } from '../../cluster/commands.ts'
+import type { Topic } from '../../cluster/metadata.ts'
+import { isDenied, type ObjectStore } from '../../io/object-store.ts'
+import type { Node } from '../../node/node.ts'
+import type { StoredMark } from '../../node/stored-metadata.ts'
+import type { ClusterId } from '../../objects/keys.ts'
+import {
+  isAfter,
+  type LogPosition,
+  listLogAfter,
+  logPages,
+  putCommands,
+  readCommands,
+} from '../../objects/metadata-log.ts'
+
+export interface MetadataLogParts {
+  readonly store: ObjectStore
+  readonly clusterId: ClusterId
+  readonly node: () => Pick<Node, 'metadata' | 'isLeader' | 'stored'>
+}
+
+/** The log that follows a snapshot of this leader. */
+interface Tail {
+  readonly era: number
+  /** The number of the first command in `commands`. */
+  first: number
+  readonly commands: Buffer[]
+  bytes: number
+}
+
+/** A restore reads no more objects than this after its snapshot. */
+const objectsMax = 1000
+/** Below this size the log is not worth a snapshot. */
+const logBytesMin = 64 << 10
+/** Of commands that wait while the store is away. Beyond it they are dropped, and a snapshot replaces them. */
+const waitingBytesMax = 64 << 20
+
+export class MetadataLog {
+  readonly #parts: MetadataLogParts
+  #tail: Tail | null = null
+  /** The snapshot that `#tail` follows is in the store. */
+  #isOpen = false
+  #objectsLeft = 0
+  #bytesLeft = 0
+  #storedTopics: ReadonlyMap<TopicId, Topic> | null = null
+  #isWaitingForTopics = false
+
+  constructor(parts: MetadataLogParts) {
+    this.#parts = parts
+  }
+
+  /** Below that level the store has snapshots only. */
+  get isUsed(): boolean {
+    return this.#parts.node().metadata.featureLevel >= diskless
+  }
+
+  /** Commands can be put; otherwise a snapshot has to come first. */
+  get isOpen(): boolean {
+    return this.#isOpen && this.#tail?.era === this.#parts.node().metadata.era
+  }
+
+  get needsSnapshot(): boolean {
+    return !this.isOpen || this.#objectsLeft <= 0 || this.#bytesLeft <= 0
+  }
+
+  /** Something waits for this leader's next put. */
+  get isWanted(): boolean {
+    const { isLeader, stored } = this.#parts.node()
+    return isLeader && this.isUsed && (!this.isOpen || !stored.has(stored.wanted))
+  }
+
+  onCommand(encoded: Buffer): void {
+    const tail = this.#tail
+    if (tail === null) return
+    const { isLeader, metadata } = this.#parts.node()
+    const follows = metadata.applied === tail.first + tail.commands.length
+    if (isLeader && follows && tail.bytes < waitingBytesMax) {
+      tail.commands.push(encoded)
+      tail.bytes += encoded.length
+    } else this.close()
+  }
+
+  /** Until the next snapshot. */
+  close(): void {
+    this.#tail = null
+    this.#isOpen = false
+  }
+
+  /** The current state is about to be put as a snapshot. Call the result when the store has it, and no later era. */
+  beginSnapshot(): (bytes: number) => void {
+    if (!this.isUsed) return () => {}
+    const { metadata, stored } = this.#parts.node()
+    const { era, applied, nextProducerId } = metadata
+    // An open log goes on through the snapshot, so that a restore can fall back to the snapshot before.
+    if (!this.isOpen) {
+      this.close()
+      this.#tail = { era, first: applied + 1, commands: [], bytes: 0 }
+    }
+    const tail = this.#tail
+    return bytes => {
+      this.#isOpen = tail === this.#tail
+      this.#objectsLeft = objectsMax
+      this.#bytesLeft = Math.max(bytes, logBytesMin)
+      stored.advance({ applied, nextProducerId })
+    }
+  }
+
+  /** Puts the commands that the store lacks. `isCurrent` asks the store whether this era is still the newest. */
+  async put(isCurrent: () => Promise<boolean>): Promise<void> {
+    const { store, clusterId, node } = this.#parts
+    const tail = this.#tail
+    if (tail === null || tail.commands.length === 0) return
+    const { era, first, bytes } = tail
+    const commands = [...tail.commands]
+    const mark: StoredMark = { applied: first + commands.length - 1, nextProducerId: node().metadata.nextProducerId }
+    await putCommands(store, clusterId, { era, first, commands })
+    // A restore claims its era and then lists the log. So either it finds this object, or this list finds its claim.
+    if (!(await isCurrent())) return this.close()
+    tail.commands.splice(0, commands.length)
+    tail.first += commands.length
+    tail.bytes -= bytes
+    this.#objectsLeft--
+    this.#bytesLeft -= bytes
+    node().stored.advance(mark)
+  }
+
+  /** Deletes the objects that the oldest snapshot in the store includes. What is left goes after the next snapshot. */
+  async prune(oldest: LogPosition): Promise<void> {
+    const { store, clusterId } = this.#parts
+    if (!this.isUsed) return
+    try {
+      for await (const page of logPages(store, clusterId)) {
+        const old = page.filter(one => !isAfter(one, oldest)).map(({ key }) => key)
+        const isStuck = old.length > 0 && (await store.remove(old)).length > 0
+        if (isStuck || old.length < page.length) return
+      }
+    } catch (error) {
+      if (!isDenied(error)) throw error
+    }
+  }
+
+  /** The last command of the log after that snapshot; null if there is none. */
+  async lastCommand(snapshot: LogPosition): Promise<{ readonly applied: number; readonly requestId: TopicId } | null> {
+    const { store, clusterId } = this.#parts
+    if (!this.isUsed) return null
+    const keys = (await listLogAfter(store, clusterId, snapshot)).filter(({ era }) => era === snapshot.era)
+    const newest = keys.toSorted((a, b) => a.last - b.last).at(-1)
+    if (newest === undefined) return null
+    const last = (await readCommands(store, clusterId, newest)).at(-1)
+    return last === undefined ? null : { applied: newest.last, requestId: decodeCommand(last).requestId }
+  }
+
+  /** The topics of a state that is stored, on any node. Asking has the current state stored, for a later call. */
+  storedTopics(): ReadonlyMap<TopicId, Topic> | null {
+    const { metadata, stored } = this.#parts.node()
+    if (stored.has(metadata.applied)) return metadata.topics
+    if (!this.#isWaitingForTopics) {
+      const topics = new Map(metadata.topics)
+      this.#isWaitingForTopics = true
+      stored.when(metadata.applied, () => {
+        this.#storedTopics = topics
+        this.#isWaitingForTopics = false
+      })
+    }
+    return this.#storedTopics
+  }
+}
