@@ -101,7 +101,15 @@ async function measure(forMs: number): Promise<void> {
     console.log(`appends of ${name}: ${ours} (${theirs})`)
   }
   for (const inFlight of [1, 100]) {
-    const renewal = { type: 'renew', incarnation: 1, sentAtMs: 1, isFull: false, wasFull: false } as const
+    const renewal = {
+      type: 'renew',
+      incarnation: 1,
+      sentAtMs: 1,
+      isFull: false,
+      wasFull: false,
+      totalBytes: 0,
+      freeBytes: 0,
+    } as const
     const small = Buffer.alloc(smallBytes)
     const ours = await exchange(
       forMs,

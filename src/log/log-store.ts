@@ -148,7 +148,7 @@ export class LogStore {
   /** Entries of Raft's may be among what is lost, and none came after it that would show a gap. */
   raftMayBeDamaged = false
   readonly #forwarding: Forwarding
-  readonly #watch: RoomWatch
+  readonly roomWatch: RoomWatch
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: ReplayCache
@@ -178,7 +178,7 @@ export class LogStore {
       onFailure: error => this.#fail(error),
       room: this.room,
     })
-    this.#watch = new RoomWatch({
+    this.roomWatch = new RoomWatch({
       ...io,
       journalFileBytes: settings.journal.fileBytes,
       onLittle: ({ freeBytes, totalBytes }) => hooks.report({ event: 'little room', freeBytes, totalBytes }),
@@ -331,7 +331,7 @@ export class LogStore {
     this.#replayCache.forget()
     this.#isRecovered = true
     this.flusher.kick()
-    this.#watch.start()
+    this.roomWatch.start()
   }
 
   /** From here on the disk itself says which copies it holds; before, only the metadata of a node by itself did. */
@@ -359,7 +359,7 @@ export class LogStore {
 
   /** What is in flight becomes durable; then everything is closed. */
   async close(): Promise<void> {
-    this.#watch.stop()
+    this.roomWatch.stop()
     await this.flusher.stop()
     await this.straight.close()
     if (this.#journal !== null) for (const log of this.#partitions) log.flush.giveHeld()

@@ -10,6 +10,8 @@ const littleBytesMax = 10 * 2 ** 30
 const calmFactor = 1.25
 
 export class RoomWatch {
+  /** As of the last look that succeeded. */
+  space: DiskSpace | null = null
   readonly #disk: Disk
   readonly #clock: Clock
   readonly #littleBytesMin: number
@@ -49,6 +51,7 @@ export class RoomWatch {
   }
 
   #judge(space: DiskSpace): void {
+    this.space = space
     const little = Math.max(Math.min(space.totalBytes * littleShare, littleBytesMax), this.#littleBytesMin)
     if (space.freeBytes >= little * calmFactor) this.#isTold = false
     if (space.freeBytes >= little || this.#isTold) return

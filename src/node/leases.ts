@@ -6,6 +6,7 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
+import type { Space } from '../cluster/control/disk-relief.ts'
 import {
   createGrantor,
   createHolder,
@@ -48,6 +49,8 @@ export class Leases {
   #inheritedIndex = 0
   /** Nobody could take over from a node that is alone in its cluster: it needs no lease. */
   #isForEver = false
+  /** What nodes have told this one of their disks since it came to lead. */
+  readonly #spaces = new Map<NodeId, Space>()
   readonly #ownRoom = new LastingRoom()
 
   constructor(node: NodeView, proposals: Proposals, ports: LeasePorts) {
@@ -92,6 +95,7 @@ export class Leases {
   /** `lastIndex`: of this node's own log. */
   lead(lastIndex: number): void {
     this.#inheritedIndex = lastIndex
+    this.#spaces.clear()
     this.#grant({ type: 'lead', nowMs: this.#nowMs, nodes: [...this.#node.metadata.nodes.keys()] })
   }
 
@@ -103,10 +107,11 @@ export class Leases {
     if (this.#node.isLeader) this.#grant({ type: 'peerDown', nodeId, nowMs: this.#nowMs })
   }
 
-  takeRenewal(from: Peer, { incarnation, sentAtMs, isFull, wasFull }: Renewal): void {
+  takeRenewal(from: Peer, { incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes }: Renewal): void {
     const { isLeader, metadata, peer, applied } = this.#node
     if (!isLeader || metadata.nodes.get(from.nodeId)?.incarnation !== incarnation) return
     this.#grant({ type: 'renewal', nodeId: from.nodeId, incarnation, nowMs: this.#nowMs })
+    this.#spaces.set(from.nodeId, { totalBytes, freeBytes })
     const withSender = (nodeIds: readonly NodeId[], isOne: boolean) => {
       const others = nodeIds.filter(nodeId => nodeId !== from.nodeId)
       return isOne ? [...others, from.nodeId] : others
@@ -130,6 +135,8 @@ export class Leases {
     return this.#wereFull.includes(nodeId) ? 'passing' : 'lasting'
   }
 
+  readonly spaceOf = (nodeId: NodeId): Space | null => this.#spaces.get(nodeId) ?? null
+
   #noteRoom(full: readonly NodeId[], wereFull: readonly NodeId[]): void {
     this.#full = full
     this.#wereFull = wereFull
@@ -152,7 +159,8 @@ export class Leases {
     const { isLeader, leader, peer, ports } = this.#node
     const { isFull } = ports.store
     const wasFull = !this.#ownRoom.look(isFull, sentAtMs) && !isFull
-    const renewal = { incarnation: peer.incarnation, sentAtMs, isFull, wasFull }
+    const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
+    const renewal = { incarnation: peer.incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes }
     if (isLeader) this.takeRenewal(peer, renewal)
     else if (leader !== null) this.#node.tell(leader, { type: 'renew', ...renewal })
   }

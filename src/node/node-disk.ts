@@ -133,6 +133,10 @@ export class NodeDisk implements NodeStore {
     return this.#parts.store.room.isFull
   }
 
+  get space() {
+    return this.#parts.store.roomWatch.space
+  }
+
   get stuckBytesMax() {
     return this.#parts.copies.stuckBytesMax
   }

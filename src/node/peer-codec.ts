@@ -83,6 +83,8 @@ const kinds: Kinds<OwnMessage> = {
         sentAtMs: float64,
         isFull: tagged(0, 0, bool, false),
         wasFull: tagged(1, 0, bool, false),
+        totalBytes: tagged(8, 0, float64, 0),
+        freeBytes: tagged(9, 0, float64, 0),
       },
     }),
   ),

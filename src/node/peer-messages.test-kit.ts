@@ -172,6 +172,8 @@ const ownMessages: Fields<OwnMessage> = {
     sentAtMs: fc.double({ min: 0, noNaN: true }),
     isFull: fc.boolean(),
     wasFull: fc.boolean(),
+    totalBytes: fc.nat(),
+    freeBytes: fc.nat(),
   }),
   granted: fc.record({
     incarnation: count,

@@ -30,6 +30,9 @@ export type PeerMessage =
       readonly sentAtMs: number
       readonly isFull: boolean
       readonly wasFull: boolean
+      /** Of its disk; 0 where that is not known. */
+      readonly totalBytes: number
+      readonly freeBytes: number
     }
   /**
    * `knownThrough`: what the leader may have acted on, of the metadata's log; the holder has to know it too. `full` and

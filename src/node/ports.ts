@@ -9,6 +9,7 @@ import type { Partition, PartitionId } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { SegmentStore } from '../chain/store.ts'
 import type { ControllerSettings } from '../cluster/control/controller.ts'
+import type { Space } from '../cluster/control/disk-relief.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
@@ -60,6 +61,8 @@ export interface NodeStore extends SegmentStore {
   saveIdentity(identity: BootIdentity): void
   /** It waits for room on its disk: others send it nothing new while they can do without. */
   readonly isFull: boolean
+  /** Of its disk, some seconds ago. Null or left out where that is not known. */
+  readonly space?: Space | null
   /** Whether files are left of a copy that was dropped; of any copy of a topic. */
   hasFiles(segment: SegmentId): boolean
   hasFilesOf(topicId: TopicId): boolean

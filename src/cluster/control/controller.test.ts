@@ -115,8 +115,7 @@ describe('partitions that need nothing', () => {
       return values()
     }
     assert.deepEqual(run(2000), [])
-    // Repairs go on from where they were, a thousand partitions a round.
-    assert.equal(looks, 20)
+    assert.equal(looks, 0)
     kill(writer)
     assert.match(run(1000).map(show).join(), new RegExp(`recover ${cluster.last(partition).id}`))
   })

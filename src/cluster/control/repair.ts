@@ -1,10 +1,13 @@
 /**
- * The auditor of sealed segments: each should have as many complete copies as its topic wants, on disks that are there, and on
- * the nodes that the partition is assigned to, if it is. Missing copies are ordered, those of segments with the fewest first; what
- * is more than wanted is given up, never before enough others are complete; what is recorded of lost disks is taken out. Segments that
- * were released to the archive are left alone. It looks at some partitions in each round and comes round to all.
+ * The auditor of sealed segments: each should have as many complete replicas as its topic wants, on nodes that stay, on the nodes that
+ * the partition is assigned to if it is, and else on as many racks as there are and off disks that fill. It orders what is missing,
+ * for the segments with the fewest replicas first. Every move is a copy and then the removal of a surplus replica, which never comes
+ * before enough others are complete. What is recorded of lost disks is taken out. Segments that were released to the object store are
+ * left alone.
+ *
+ * `audit-queue.ts` says which segments are looked at, and `copy-orders.ts` where and when a copy is made.
  */
-import type { NodeId, SegmentId } from '../../base/ids.ts'
+import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
   isArchived,
@@ -14,189 +17,241 @@ import {
   type Replica,
   type Segment,
 } from '../../chain/segment.ts'
-import { replicaThrottle } from '../broker-configs.ts'
 import { completeCopies } from '../chain-changes.ts'
-import { type Command, namedCopies } from '../commands.ts'
+import type { Command } from '../commands.ts'
+import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
-import { addLoad, loadOf } from '../node-load.ts'
+import { loadOf } from '../node-load.ts'
+import { AuditQueue, type Budget } from './audit-queue.ts'
 import type { ControllerSettings, Round } from './controller.ts'
+import {
+  ableFor,
+  type CopyOrders,
+  copy,
+  countLanes,
+  createCopyOrders,
+  dropHopeless,
+  type Need,
+  reasons,
+  receiversOf,
+  sendOrder,
+} from './copy-orders.ts'
+import type { Spaces } from './disk-relief.ts'
 
-/** A large segment takes its time, more so when there are many: another node that begins anew would not be quicker. */
-const slowestBytesPerMs = 4096
 /** Of one partition, in one round. */
 const removalsMax = 32
+/** Of one round, a few milliseconds: a segment that is as wanted costs 1, and any other `workOfOthers`. */
+const workMax = 20_000
+const workOfOthers = 20
+/** A segment that is down to one replica waits for an absent node no longer than a restart of its process takes. */
+const lastReplicaWaitsMs = 10_000
 
-interface Copying {
-  readonly target: NodeId
-  readonly incarnation: number
-  readonly bytes: number
-  readonly partition: PartitionId
-  readonly sources: readonly NodeId[]
-  /** When it began, moved forward by the time up to `excusedMs` that it may have waited for a throttle. */
-  sinceMs: number
-  excusedMs: number
-  orderedMs: number
-}
-
-type Route = Pick<Copying, 'partition' | 'target' | 'sources'>
-
-/** Copies in progress that share the controller's bounds. */
-interface Lane {
-  count: number
-  readonly byTarget: Map<NodeId, { readonly count: number; readonly bytes: number }>
-}
-
-export interface Repairs {
-  /** Counted anew in each round. Throttled copies may take days, and must not hold up the repair of other topics. */
-  lanes: { readonly free: Lane; readonly throttled: Lane }
-  /** One copy of a segment at a time. */
-  readonly underWay: Map<SegmentId, Copying>
+export interface Repairs extends CopyOrders {
+  readonly queue: AuditQueue
   /** When a copy was last asked to be given up, or to be salvaged. */
   readonly removals: Map<SegmentId, number>
   /** Since when nodes are not there. */
   readonly absences: Map<NodeId, number>
-  /** How many partitions were looked at, to go on from there. */
-  cursor: number
+  /** When partitions that wait for something were last queued again. */
+  retriedMs: number
+  hasCopyEnded: boolean
 }
 
-interface Need {
-  readonly id: PartitionId
-  readonly segment: Segment
-  /** Nodes that have all of it. */
-  readonly sources: readonly NodeId[]
-  /** Nodes that are to have it and live; with none, any other will do. */
-  readonly targets: readonly NodeId[]
+/** What one round of the auditor works with. */
+interface Audit {
+  readonly repairs: Repairs
+  readonly settings: ControllerSettings
+  readonly round: Round
+  readonly receivers: readonly NodeId[]
+  /** Nodes on which a replica is well placed. */
+  readonly settled: ReadonlyMap<NodeId, { readonly diskId: DiskId; readonly rack: string }>
+  /** How many racks can take a replica; 0 unless every node names its rack, as they do one by one in a rolling restart. */
+  readonly racks: number
+  readonly needs: { readonly need: Need; readonly able: NodeId[] }[]
+  readonly budget: Budget
 }
 
 export function createRepairs(): Repairs {
-  return { lanes: emptyLanes(), underWay: new Map(), removals: new Map(), absences: new Map(), cursor: 0 }
+  const timing = { retriedMs: Number.NEGATIVE_INFINITY, hasCopyEnded: false }
+  return { ...createCopyOrders(), queue: new AuditQueue(), removals: new Map(), absences: new Map(), ...timing }
 }
 
-const emptyLanes = (): Repairs['lanes'] => ({
-  free: { count: 0, byTarget: new Map() },
-  throttled: { count: 0, byTarget: new Map() },
-})
-
-export function repair(repairs: Repairs, settings: ControllerSettings, round: Round): void {
+export function repair(repairs: Repairs, settings: ControllerSettings, round: Round & Spaces): void {
+  const { queue, underWay, removals, relief } = repairs
+  const { metadata, nowMs, spaceOf } = round
+  relief.update(metadata.nodes.keys(), id => (mayStore(metadata.nodes.get(id)) && spaceOf?.(id)) || null, nowMs)
   noteAbsences(repairs, round)
+  queue.noteChanges(metadata, factsOf(repairs, settings, round))
+  for (const [segment, askedMs] of removals) if (nowMs - askedMs >= settings.repeatMs) removals.delete(segment)
+  if (nowMs - repairs.retriedMs >= settings.repeatMs) retryWaiting(repairs, nowMs)
+  if (queue.isEmpty && underWay.size === 0 && !repairs.hasCopyEnded) return
+  const audit = beginAudit(repairs, settings, round)
+  const before = underWay.size
   dropHopeless(repairs, settings, round)
-  const needs: Need[] = []
-  for (const id of nextPartitions(repairs, settings, round)) {
-    const record = round.metadata.partition(id)
-    if (record !== null) audit(repairs, settings, round, id, record, needs)
-  }
-  repairs.lanes = emptyLanes()
-  for (const copying of repairs.underWay.values()) countInLane(repairs, round, copying)
-  needs.sort((a, b) => a.sources.length - b.sources.length)
-  for (const need of needs) copy(repairs, settings, round, need)
+  followCopies(audit)
+  repairs.hasCopyEnded ||= underWay.size < before
+  if (repairs.hasCopyEnded && queue.isEmpty) retryWaiting(repairs, nowMs)
+  queue.work(metadata, audit.budget, (id, record, from) => auditChain(audit, id, record, from))
+  countLanes(repairs, round)
+  const urgency = ({ reason, segment }: Need) => 2 * reasons.indexOf(reason) + +isArchived(segment)
+  const needs = audit.needs.sort(
+    ({ need: a }, { need: b }) => urgency(a) - urgency(b) || a.sources.length - b.sources.length,
+  )
+  for (const { need, able } of needs) copy(repairs, settings, round, need, able)
+}
+
+function retryWaiting(repairs: Repairs, nowMs: number): void {
+  repairs.queue.retryWaiting()
+  repairs.retriedMs = nowMs
+  repairs.hasCopyEnded = false
 }
 
 function noteAbsences({ absences }: Repairs, { metadata, isLive, nowMs }: Round): void {
-  for (const nodeId of metadata.nodes.keys()) {
-    if (isLive(nodeId)) absences.delete(nodeId)
-    else if (!absences.has(nodeId)) absences.set(nodeId, nowMs)
+  for (const nodeId of absences.keys()) if (isLive(nodeId) || !metadata.nodes.has(nodeId)) absences.delete(nodeId)
+  for (const nodeId of metadata.nodes.keys()) if (!isLive(nodeId) && !absences.has(nodeId)) absences.set(nodeId, nowMs)
+}
+
+/** All that an audit depends on besides the partition's record. */
+function factsOf({ absences, relief }: Repairs, { absenceMs }: ControllerSettings, round: Round): string {
+  let facts = `${round.metadata.featureLevel} ${relief.facts}`
+  for (const [nodeId, node] of round.metadata.nodes) {
+    const awayMs = round.nowMs - (absences.get(nodeId) ?? Number.POSITIVE_INFINITY)
+    const absence = +(awayMs >= 0) + +(awayMs >= lastReplicaWaitsMs) + +(awayMs >= absenceMs)
+    facts += ` ${nodeId} ${node.diskId} ${node.state} ${mayStore(node)} ${node.rack} ${absence} ${round.roomOf(nodeId)}`
   }
+  return facts
 }
 
-/** A copy that takes too long, or whose target is gone, is given to another node. Waiting for a throttle is not taking too long. */
-function dropHopeless({ underWay, removals }: Repairs, settings: ControllerSettings, round: Round): void {
-  const { metadata, isLive, nowMs } = round
-  for (const [segment, copying] of underWay) {
-    const { target, incarnation, bytes } = copying
-    // At worst it shares the rate with all other copies.
-    const bytesPerMs = throttleOf(round, copying) / 1000 / underWay.size
-    copying.sinceMs += (nowMs - copying.excusedMs) * Math.max(0, 1 - bytesPerMs / slowestBytesPerMs)
-    copying.excusedMs = nowMs
-    const isSame = isLive(target) && metadata.nodes.get(target)?.incarnation === incarnation
-    if (!isSame || nowMs - copying.sinceMs >= settings.repairMs + bytes / slowestBytesPerMs) underWay.delete(segment)
-  }
-  for (const [segment, askedMs] of removals) if (nowMs - askedMs >= settings.repeatMs) removals.delete(segment)
+function beginAudit(repairs: Repairs, settings: ControllerSettings, round: Round): Audit {
+  const { relief } = repairs
+  const storing = [...round.metadata.nodes].filter(([, node]) => mayStore(node))
+  const settled = new Map(storing.filter(([nodeId]) => round.isLive(nodeId) && !relief.sheds(nodeId)))
+  const receivers = receiversOf(round)
+  const named = receivers.filter(id => !relief.isCrowded(id)).map(id => round.metadata.nodes.get(id)?.rack)
+  const racks = storing.some(([, { rack }]) => rack === '') ? 0 : new Set(named).size
+  const budget = { partitions: settings.auditedMax, work: workMax }
+  return { repairs, settings, round, receivers, settled, racks, needs: [], budget }
 }
 
-/** The lowest rate that may hold for a copy, in bytes per second; infinite where no throttle applies. */
-function throttleOf({ metadata }: Round, { partition, target, sources }: Route): number {
-  let rate = replicaThrottle(metadata, 'follower', target, partition)
-  for (const source of sources) rate = Math.min(rate, replicaThrottle(metadata, 'leader', source, partition))
-  return rate
-}
-
-function laneOf({ lanes }: Repairs, round: Round, route: Route): Lane {
-  return Number.isFinite(throttleOf(round, route)) ? lanes.throttled : lanes.free
-}
-
-function countInLane(repairs: Repairs, round: Round, copying: Copying): void {
-  const lane = laneOf(repairs, round, copying)
-  const { count, bytes } = lane.byTarget.get(copying.target) ?? { count: 0, bytes: 0 }
-  lane.count++
-  lane.byTarget.set(copying.target, { count: count + 1, bytes: bytes + copying.bytes })
-}
-
-/** Goes on behind what the last round looked at, and begins again at the end. */
-function nextPartitions(repairs: Repairs, { auditedMax }: ControllerSettings, { metadata }: Round): PartitionId[] {
-  const found: PartitionId[] = []
-  const from = repairs.cursor
-  let position = 0
-  for (const { id, isDeleting, partitions } of metadata.topics.values()) {
-    const end = isDeleting ? position : position + partitions.length
-    for (let at = Math.max(from, position); at < end && found.length < auditedMax; at++) {
-      found.push({ topicId: id, index: at - position })
+/** Forgets the copies that are complete or no longer needed, and repeats the orders of the others: they may have been lost. */
+function followCopies(audit: Audit): void {
+  const { repairs, settings, round } = audit
+  for (const [id, copying] of repairs.underWay) {
+    const { partition, target, reason } = copying
+    const record = round.metadata.partition(partition)
+    const segment = record === null ? undefined : segmentFrom(record, copying.base)
+    if (record === null || segment?.id !== id || segment.state !== 'sealed' || needsNoReplica(segment)) {
+      repairs.underWay.delete(id)
+      continue
     }
-    position = end
+    if (reason === 'disk') repairs.relief.stillMoving(round.nowMs)
+    const sources = sourcesOf(round, segment)
+    const isOver = hasChecksum(segment) && (sources.includes(target) || !mayStore(round.metadata.nodes.get(target)))
+    const isDue = round.nowMs - copying.orderedMs >= settings.repeatMs
+    // Bytes that leave a disk were counted when their copy began.
+    const isNeeded = () => (reason === 'disk' ? sources.length > 0 : needOf(audit, partition, record, segment) !== null)
+    if (isOver || (isDue && !isNeeded())) repairs.underWay.delete(id)
+    else if (isDue) sendOrder(round, id, Object.assign(copying, { sources }))
   }
-  repairs.cursor = from + found.length < position ? from + found.length : 0
-  return found
 }
 
-function audit(
-  repairs: Repairs,
-  settings: ControllerSettings,
-  round: Round,
-  id: PartitionId,
-  record: Partition,
-  needs: Need[],
-): void {
+function segmentFrom({ chain }: Partition, base: Offset): Segment | undefined {
+  let [low, high] = [0, chain.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((chain[middle] as Segment).base < base) low = middle + 1
+    else high = middle
+  }
+  return chain[low]
+}
+
+function auditChain(audit: Audit, id: PartitionId, record: Partition, from: number) {
+  const { repairs, round, budget } = audit
   const wanted = record.config.replicas
   // Each raises the partition's version by one, if nothing else comes between them; else those behind are refused.
   let removals = 0
-  for (const segment of record.chain) {
+  let isWaiting = false
+  let next = from
+  for (; next < record.chain.length && budget.work > 0; next++) {
+    const segment = record.chain[next] as Segment
+    budget.work--
     if (segment.end === null) continue
+    if (segment.state !== 'deleting' && (needsNoReplica(segment) || isWhole(audit, segment, record))) continue
+    budget.work -= workOfOthers
     if (segment.state === 'deleting') removeLost(repairs, round, id, segment)
-    else {
-      if (needsNoReplica(segment) || isWhole(segment, record, round)) {
-        repairs.underWay.delete(segment.id)
-        continue
-      }
-      const sources = segment.replicas.filter(replica => isComplete(segment, replica) && isThere(round, replica))
-      const target = repairs.underWay.get(segment.id)?.target
-      if (hasChecksum(segment) && sources.some(({ nodeId }) => nodeId === target)) {
-        repairs.underWay.delete(segment.id)
-      }
-      const standing = segment.replicas.filter(
-        replica => isComplete(segment, replica) && mayReturn(repairs, settings, round, replica),
-      )
-      const holders = sources.map(({ nodeId }) => nodeId)
-      const targets = record.assignment.filter(nodeId => !holders.includes(nodeId) && round.isLive(nodeId))
-      const isLacking = standing.length < wanted || targets.length > 0
+    else if (!repairs.underWay.has(segment.id)) {
+      const need = needOf(audit, id, record, segment)
+      const sources = need?.sources ?? sourcesOf(round, segment)
       const hasSurplus = sources.length >= wanted && segment.replicas.length > wanted
-      if (isLacking && sources.length > 0) needs.push({ id, segment, sources: holders, targets })
+      if (need !== null) isWaiting = queueCopy(audit, need) || isWaiting
       else if (completeCopies(segment, round.metadata) === 0) salvage(repairs, round, id, segment)
-      else if (hasSurplus && removals < removalsMax) {
-        const version = record.version + removals
-        if (removeSurplus(repairs, round, id, { ...record, version }, segment, holders)) removals++
+      else if (hasSurplus && removals >= removalsMax) isWaiting = true
+      else if (hasSurplus && removeSurplus(audit, id, { ...record, version: record.version + removals }, segment)) {
+        removals++
       }
     }
+    isWaiting ||= repairs.underWay.has(segment.id) || repairs.removals.has(segment.id)
   }
+  return { next, isWaiting }
 }
 
-/** Exactly the copies that are wanted, all complete and there: true of nearly all, so it costs little. */
-function isWhole({ replicas, complete }: Segment, record: Partition, { metadata, isLive }: Round): boolean {
+/** False where no node can take it, which stays so until a node changes. */
+function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boolean {
+  const able = ableFor(repairs, round, receivers, need)
+  if (able.length === 0 && (hasChecksum(need.segment) || need.from !== undefined)) return false
+  needs.push({ need, able })
+  return true
+}
+
+/** Exactly the replicas that are wanted, all complete and well placed: true of nearly all, so it allocates nothing. */
+function isWhole({ settled, racks }: Audit, { replicas, complete }: Segment, record: Partition): boolean {
   const { config, assignment } = record
   if (replicas.length !== config.replicas || complete?.length !== config.replicas) return false
-  for (const { nodeId, diskId } of replicas) {
-    if (metadata.nodes.get(nodeId)?.diskId !== diskId || !isLive(nodeId)) return false
-    if (assignment.length > 0 && !assignment.includes(nodeId)) return false
+  let distinct = 0
+  for (let at = 0; at < replicas.length; at++) {
+    const { nodeId, diskId } = replicas[at] as Replica
+    const node = settled.get(nodeId)
+    if (node?.diskId !== diskId || (assignment.length > 0 && !assignment.includes(nodeId))) return false
+    let first = racks > 1 ? 0 : at
+    while (first < at && settled.get((replicas[first] as Replica).nodeId)?.rack !== node.rack) first++
+    if (first === at) distinct++
   }
-  return true
+  return assignment.length > 0 || distinct >= Math.min(racks, replicas.length)
+}
+
+/** Null where the segment needs no copy, or no running node has it. */
+function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segment): Need | null {
+  const { round } = audit
+  const { nodes } = round.metadata
+  const wanted = record.config.replicas
+  const sources = sourcesOf(round, segment)
+  if (sources.length === 0) return null
+  const isInStore = isArchived(segment)
+  const isLast = sources.length === 1 && !isInStore
+  const there = segment.replicas.filter(replica => isComplete(segment, replica) && mayReturn(audit, replica, isLast))
+  // A drain copies nothing that the object store has.
+  const isExcused = ({ nodeId }: Replica) =>
+    isInStore && record.movedFrom.length === 0 && nodes.get(nodeId)?.state === 'draining'
+  const standing = there.filter(replica => mayStore(nodes.get(replica.nodeId)) || isExcused(replica))
+  const isAwaited = (nodeId: NodeId) => !sources.includes(nodeId) && round.isLive(nodeId) && mayStore(nodes.get(nodeId))
+  const targets = there.some(isExcused) ? [] : record.assignment.filter(isAwaited)
+  const about = { id, segment, sources, targets }
+  if (standing.length < wanted || targets.length > 0) {
+    return { ...about, reason: there.length < wanted ? 'missing' : standing.length < wanted ? 'drain' : 'assigned' }
+  }
+  const isAtRest = sources.length === wanted && segment.replicas.length === wanted && !there.some(isExcused)
+  if (!isAtRest || record.assignment.length > 0) return null
+  const from = sources.find(nodeId => audit.repairs.relief.sheds(nodeId) && !compactsOn(round, id, record, nodeId))
+  if (from !== undefined && segment.bytes > 0) return { ...about, reason: 'disk', from }
+  const racks = new Set(sources.map(nodeId => nodes.get(nodeId)?.rack))
+  return !isInStore && racks.size < Math.min(audit.racks, wanted) ? { ...about, reason: 'rack' } : null
+}
+
+/** A compactor would fetch the segment again. */
+function compactsOn({ metadata }: Round, { topicId }: PartitionId, { chain }: Partition, nodeId: NodeId): boolean {
+  if (chain.at(-1)?.writer !== nodeId) return false
+  const policy = metadata.topics.get(topicId)?.configs.get('cleanup.policy')
+  return policy?.includes('compact') ?? chain[0]?.sealReason === 'compaction'
 }
 
 const isComplete = ({ complete }: Segment, { nodeId }: Replica) => complete?.includes(nodeId) ?? false
@@ -207,127 +262,44 @@ function isOnItsDisk({ metadata }: Round, { nodeId, diskId }: Replica): boolean 
 
 const isThere = (round: Round, replica: Replica) => round.isLive(replica.nodeId) && isOnItsDisk(round, replica)
 
+/** Running nodes that have all of it. */
+function sourcesOf(round: Round, segment: Segment): NodeId[] {
+  return segment.replicas.filter(one => isComplete(segment, one) && isThere(round, one)).map(({ nodeId }) => nodeId)
+}
+
 /** There, or away for so short a time that it is waited for. */
-function mayReturn(repairs: Repairs, { absenceMs }: ControllerSettings, round: Round, replica: Replica): boolean {
-  const sinceMs = repairs.absences.get(replica.nodeId) ?? round.nowMs
-  return isOnItsDisk(round, replica) && round.nowMs - sinceMs < absenceMs
+function mayReturn({ repairs, settings: { absenceMs }, round }: Audit, replica: Replica, isLast: boolean): boolean {
+  const sinceMs = repairs.absences.get(replica.nodeId)
+  const waitMs = isLast ? Math.min(absenceMs, lastReplicaWaitsMs) : absenceMs
+  return isOnItsDisk(round, replica) && (sinceMs === undefined || round.nowMs - sinceMs < waitMs)
 }
 
-// ── copies that are missing
-
-function copy(repairs: Repairs, settings: ControllerSettings, round: Round, need: Need): void {
-  const { id, segment, sources } = need
-  const { underWay } = repairs
-  const { nowMs, metadata } = round
-  const before = underWay.get(segment.id)
-  if (before !== undefined && nowMs - before.orderedMs < settings.repeatMs) return
-  // A copy is checked against the record: who has one tells first what it comes to.
-  const teller = hasChecksum(segment) ? undefined : sources[0]
-  const target = before?.target ?? teller ?? chooseTarget(repairs, settings, round, need)
-  if (target === null || (!hasChecksum(segment) && !mayUse(round, namedCopies))) return
-  const { incarnation } = metadata.nodes.get(target) as Node
-  const times = { sinceMs: before?.sinceMs ?? nowMs, excusedMs: nowMs, orderedMs: nowMs }
-  const copying = { partition: id, target, sources, incarnation, bytes: segment.bytes, ...times }
-  underWay.set(segment.id, copying)
-  if (before === undefined) countInLane(repairs, round, copying)
-  const event = { type: 'repair', partition: id, segment: segment.id, sources } as const
-  round.orders.push({ do: 'order', to: target, event })
-}
-
-/**
- * Every complete copy went with its disk. Where the archive has the segment it is released. Else a replica that the record has as incomplete
- * may have all of it after all, having been the last to acknowledge: it checks itself, and says so.
- */
-function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
-  if (isArchived(segment)) removeLost(repairs, round, id, segment)
-  if (repairs.removals.has(segment.id) || !hasChecksum(segment)) return
-  for (const { nodeId } of segment.replicas.filter(replica => isThere(round, replica))) {
-    repairs.removals.set(segment.id, round.nowMs)
-    round.orders.push({
-      do: 'order',
-      to: nodeId,
-      event: { type: 'repair', partition: id, segment: segment.id, sources: [] },
-    })
-  }
-}
-
-/** Commands of a level come when all nodes have agreed on it, which is asked for when the first is needed. */
-function mayUse({ metadata, orders }: Round, level: number): boolean {
-  if (metadata.featureLevel >= level) return true
-  const isKnown = [...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= level)
-  const isAsked = orders.some(order => order.do === 'propose' && order.command.do === 'setFeatureLevel')
-  if (isKnown && !isAsked) orders.push({ do: 'propose', command: { do: 'setFeatureLevel', level } })
-  return false
-}
-
-/** A copy that lacks its end first; then as many racks and machines as there are, then the node with the least to do. */
-function chooseTarget(
-  repairs: Repairs,
-  { repairsMax, repairsPerNodeMax, repairBytesPerNodeMax }: ControllerSettings,
-  round: Round,
-  { id: partition, segment, sources, targets }: Need,
-): NodeId | null {
-  const { metadata, isLive, roomOf, loads } = round
-  if (repairs.lanes.free.count >= repairsMax && metadata.brokerConfigs.scopes.size === 0) return null
-  const hasTime = (nodeId: NodeId) => {
-    const lane = laneOf(repairs, round, { partition, target: nodeId, sources })
-    const { count, bytes } = lane.byTarget.get(nodeId) ?? { count: 0, bytes: 0 }
-    if (lane.count >= repairsMax) return false
-    return count === 0 || (count < repairsPerNodeMax && bytes + segment.bytes <= repairBytesPerNodeMax)
-  }
-  const isCopy = (nodeId: NodeId, { diskId }: Node) =>
-    segment.replicas.some(replica => replica.nodeId === nodeId && replica.diskId === diskId)
-  const holders = sources.flatMap(nodeId => metadata.nodes.get(nodeId) ?? [])
-  const racks = new Set(holders.map(({ rack }) => rack))
-  const machines = new Set(holders.map(machineOf))
-  // A segment is copied to one node at a time, so assigned nodes that are not throttled go first.
-  const free = targets.filter(
-    target => roomOf(target) === 'lasting' && !Number.isFinite(throttleOf(round, { partition, target, sources })),
-  )
-  const first = free.length > 0 ? free : targets
-  const isMeant = (nodeId: NodeId) => (first.length > 0 ? first.includes(nodeId) : !sources.includes(nodeId))
-  const isAble = (nodeId: NodeId) =>
-    isLive(nodeId) && roomOf(nodeId) === 'lasting' && isMeant(nodeId) && hasTime(nodeId)
-  const able = [...metadata.nodes].filter(([nodeId]) => isAble(nodeId))
-  able.sort(
-    ([a, nodeA], [b, nodeB]) =>
-      +isCopy(b, nodeB) - +isCopy(a, nodeA) ||
-      +racks.has(nodeA.rack) - +racks.has(nodeB.rack) ||
-      +machines.has(machineOf(nodeA)) - +machines.has(machineOf(nodeB)) ||
-      loadOf(loads, a).copies - loadOf(loads, b).copies ||
-      a - b,
-  )
-  const target = able[0]?.[0] ?? null
-  // Counted as a copy for the rest of the round, so that not all go to the same node.
-  if (target !== null) addLoad(loads, target, 0, 1)
-  return target
-}
-
-// ── copies that are too many, or gone
+// ── replicas that are too many, or gone
 
 /** Proposes to take out the copy that is worth least, unless enough complete ones would not be left; whether it did. */
-function removeSurplus(
-  repairs: Repairs,
-  round: Round,
-  id: PartitionId,
-  record: Partition,
-  segment: Segment,
-  holders: readonly NodeId[],
-): boolean {
+function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Partition, segment: Segment): boolean {
   if (repairs.removals.has(segment.id)) return false
-  const isAssigned = (replica: Replica) => record.assignment.includes(replica.nodeId) && isOnItsDisk(round, replica)
+  const { relief } = repairs
+  const stays = (nodeId: NodeId) => mayStore(round.metadata.nodes.get(nodeId))
+  const holders = sourcesOf(round, segment).filter(stays)
+  const isAssigned = (replica: Replica) =>
+    record.assignment.includes(replica.nodeId) && isOnItsDisk(round, replica) && stays(replica.nodeId)
   const worth = (replica: Replica) =>
-    +isOnItsDisk(round, replica) + +isComplete(segment, replica) + +isThere(round, replica)
+    +isOnItsDisk(round, replica) + +isComplete(segment, replica) + +holders.includes(replica.nodeId)
   const nodeOf = ({ nodeId }: Replica) => round.metadata.nodes.get(nodeId) ?? { rack: '', addresses: [] }
   const sharing = (domainOf: (node: Pick<Node, 'rack' | 'addresses'>) => string, replica: Replica) =>
     segment.replicas.filter(other => domainOf(nodeOf(other)) === domainOf(nodeOf(replica))).length
   const rackOf = ({ rack }: Pick<Node, 'rack'>) => rack
+  const crowding = ({ nodeId }: Replica) =>
+    relief.isCrowded(nodeId) && !compactsOn(round, id, record, nodeId) ? relief.shareOf(nodeId) : 0
   const surplus = segment.replicas.filter(replica => !isAssigned(replica))
   // The leader serves reads, and a compactor has fetched its replica on purpose.
   const isLeader = ({ nodeId }: Replica) => nodeId === record.chain.at(-1)?.writer
   const [least] = surplus.sort(
     (a, b) =>
       worth(a) - worth(b) ||
+      +(sharing(rackOf, a) === 1) - +(sharing(rackOf, b) === 1) ||
+      crowding(b) - crowding(a) ||
       +isLeader(a) - +isLeader(b) ||
       sharing(rackOf, b) - sharing(rackOf, a) ||
       sharing(machineOf, b) - sharing(machineOf, a) ||
@@ -345,6 +317,23 @@ function removeSurplus(
     nodeId: least.nodeId,
   })
   return true
+}
+
+/**
+ * Every complete copy went with its disk. Where the archive has the segment it is released. Else a replica that the record has as incomplete
+ * may have all of it after all, having been the last to acknowledge: it checks itself, and says so.
+ */
+function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
+  if (isArchived(segment)) removeLost(repairs, round, id, segment)
+  if (repairs.removals.has(segment.id) || !hasChecksum(segment)) return
+  for (const { nodeId } of segment.replicas.filter(replica => isThere(round, replica))) {
+    repairs.removals.set(segment.id, round.nowMs)
+    round.orders.push({
+      do: 'order',
+      to: nodeId,
+      event: { type: 'repair', partition: id, segment: segment.id, sources: [] },
+    })
+  }
 }
 
 /** Nobody will say of a lost disk that its copy is deleted. */

@@ -194,16 +194,20 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'never copies what lacks copies', 11, [
-    meta('repair.ts', 'for (const need of needs) copy(repairs, settings, round, need)', ''),
+    meta('control/repair.ts', 'for (const { need, able } of needs) copy(repairs, settings, round, need, able)', ''),
   ]),
   planted('sent-elsewhere', 'leaves sealed segments where they are when a partition is sent elsewhere', 1, [
-    meta('repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
+    meta('control/repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
   ]),
   planted('sent-elsewhere', 'gives up copies before the new ones are complete', 1, [
-    meta('repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
-    meta('repair.ts', 'sources.length >= wanted && segment.replicas.length > wanted', 'targets.length > 0'),
+    meta('control/repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
     meta(
-      'repair.ts',
+      'control/repair.ts',
+      'sources.length >= wanted && segment.replicas.length > wanted',
+      'record.assignment.some(id => !sources.includes(id))',
+    ),
+    meta(
+      'control/repair.ts',
       'if (holders.filter(nodeId => nodeId !== least.nodeId).length < record.config.replicas) return false',
       '',
     ),
@@ -288,44 +292,56 @@ export const clusterMutants: readonly ClusterMutant[] = [
   ]),
   // ── leases and orders
   planted('clocks-drift-within-bound', 'ends a lease as early as its holder may', 3, [
-    meta('liveness.ts', 'return (sessionMs * (1 + driftMax)) / (1 - driftMax)', 'return sessionMs * (1 - driftMax)'),
+    meta(
+      'control/liveness.ts',
+      'return (sessionMs * (1 + driftMax)) / (1 - driftMax)',
+      'return sessionMs * (1 - driftMax)',
+    ),
   ]),
   planted('quiet-hand-overs', 'a new leader takes everybody for dead', 21, [
     meta(
-      'liveness.ts',
+      'control/liveness.ts',
       '  const untilMs = nowMs + grantedMs(grantor.settings)\n  for (const nodeId of nodes) {',
       '  const untilMs = nowMs\n  for (const nodeId of nodes) {',
     ),
   ]),
   planted('node-down-for-long', 'never takes a node for dead', 57, [
-    meta('liveness.ts', 'if (node.isExpired || node.untilMs > nowMs) continue', 'if (node.untilMs > 0) continue'),
+    meta(
+      'control/liveness.ts',
+      'if (node.isExpired || node.untilMs > nowMs) continue',
+      'if (node.untilMs > 0) continue',
+    ),
   ]),
   planted('rivals', 'forgets a recovery that nobody completes', 17, [
     meta(
-      'controller.ts',
+      'control/controller.ts',
       "if (segment.state === 'sealing' || !isLive(segment.writer)) return true",
       'if (!isLive(segment.writer)) return true',
     ),
   ]),
   planted('close', 'leaves a segment to a writer that has started again', 7, [
     meta(
-      'controller.ts',
+      'control/controller.ts',
       'if (metadata.nodes.get(segment.writer)?.incarnation !== segment.writerIncarnation) return true',
       '',
     ),
   ]),
   planted('close', 'never grows back', 16, [
     meta(
-      'controller.ts',
+      'control/controller.ts',
       'if (!(isFuller || !isShort || isElsewhere || mayGetRoom(round, segment, config))) return false',
       'if (round.nowMs > 0) return false',
     ),
   ]),
   planted('node-down-for-long', 'places copies on nodes that are gone', 3, [
-    meta('placement.ts', 'if (!isLive(nodeId) || avoid.includes(nodeId)) continue', ''),
+    meta('control/placement.ts', 'if (!isLive(nodeId) || avoid.includes(nodeId)) continue', ''),
   ]),
   planted('rivals', 'opens a segment with fewer copies than must be in sync', 48, [
-    meta('placement.ts', 'if (copies < config.minInsync || copies === 0) return null', 'if (copies === 0) return null'),
+    meta(
+      'control/placement.ts',
+      'if (copies < config.minInsync || copies === 0) return null',
+      'if (copies === 0) return null',
+    ),
     meta('chain-changes.ts', 'if (copies < config.minInsync) return refused(', 'if (copies < 1) return refused('),
     chain(
       'segment.ts',

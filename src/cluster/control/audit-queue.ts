@@ -1,0 +1,75 @@
+/**
+ * Which sealed segments the auditor looks at in a round: those of partitions that have changed, and all after a change of a node.
+ * Records are never changed in place, so their identity shows a change. A round does a bounded amount of work, and the next one
+ * continues there, also in the middle of a long chain.
+ */
+import type { TopicId } from '../../base/ids.ts'
+import { type Partition, type PartitionId, type PartitionKey, partitionKey } from '../../chain/segment.ts'
+import type { Metadata, Topic } from '../metadata.ts'
+
+/** What a round may still do. */
+export interface Budget {
+  partitions: number
+  work: number
+}
+
+/** Audits a chain from an index on while the budget lasts. `isWaiting`: something is left that may be possible later. */
+export type Visit = (id: PartitionId, record: Partition, from: number) => { next: number; isWaiting: boolean }
+
+export class AuditQueue {
+  readonly #due = new Map<PartitionKey, PartitionId>()
+  readonly #waiting = new Map<PartitionKey, PartitionId>()
+  /** If its record changes meanwhile it is due again, so segments that shift are not missed. */
+  #begun: { readonly id: PartitionId; readonly from: number } | null = null
+  #seen = new Map<TopicId, Topic>()
+  #metadata: Metadata | null = null
+  #applied = -1
+  #facts = ''
+
+  get isEmpty(): boolean {
+    return this.#due.size === 0 && this.#begun === null
+  }
+
+  /** `facts`: all that an audit depends on besides the partition's record. */
+  noteChanges(metadata: Metadata, facts: string): void {
+    if (facts !== this.#facts) this.#seen.clear()
+    else if (metadata === this.#metadata && metadata.applied === this.#applied) return
+    this.#facts = facts
+    this.#metadata = metadata
+    this.#applied = metadata.applied
+    for (const [topicId, topic] of metadata.topics) {
+      const before = this.#seen.get(topicId)
+      if (before === topic) continue
+      this.#seen.set(topicId, topic)
+      for (let index = 0; index < topic.partitions.length && !topic.isDeleting; index++) {
+        if (topic.partitions[index] === before?.partitions[index]) continue
+        const id = { topicId, index }
+        this.#due.set(partitionKey(id), id)
+      }
+    }
+    if (this.#seen.size > metadata.topics.size) this.#seen = new Map(metadata.topics)
+  }
+
+  retryWaiting(): void {
+    for (const [key, id] of this.#waiting) this.#due.set(key, id)
+    this.#waiting.clear()
+  }
+
+  work(metadata: Metadata, budget: Budget, visit: Visit): void {
+    const audit = (id: PartitionId, from: number) => {
+      this.#begun = null
+      const record = metadata.partition(id)
+      if (record === null) return
+      budget.partitions--
+      const { next, isWaiting } = visit(id, record, from)
+      if (isWaiting) this.#waiting.set(partitionKey(id), id)
+      if (next < record.chain.length) this.#begun = { id, from: next }
+    }
+    if (this.#begun !== null) audit(this.#begun.id, this.#begun.from)
+    for (const [key, id] of this.#due) {
+      if (budget.partitions <= 0 || budget.work <= 0) return
+      this.#due.delete(key)
+      audit(id, 0)
+    }
+  }
+}

@@ -1,0 +1,216 @@
+/** The copies of sealed segments that the auditor (`repair.ts`) has ordered: which node makes one, how many run at a time, and for how long. */
+import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
+import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { replicaThrottle } from '../broker-configs.ts'
+import { namedCopies } from '../commands.ts'
+import { mayStore } from '../eligibility.ts'
+import { machineOf, type Node } from '../metadata.ts'
+import { addLoad, loadOf } from '../node-load.ts'
+import type { ControllerSettings, Round } from './controller.ts'
+import { DiskRelief } from './disk-relief.ts'
+
+/** A large segment takes its time, more so when there are many: another node that begins anew would not be quicker. */
+const slowestBytesPerMs = 4096
+/** Moves wait for so long after a missing replica has had to wait for other copies. */
+const yieldMs = 2000
+
+/** Why a segment is copied, the most urgent first. With all but `missing` it has enough replicas. */
+export const reasons = ['missing', 'assigned', 'drain', 'disk', 'rack'] as const
+
+export interface Need {
+  readonly id: PartitionId
+  readonly segment: Segment
+  readonly reason: (typeof reasons)[number]
+  /** Nodes that have all of it. */
+  readonly sources: readonly NodeId[]
+  /** Nodes that are to have it and live; with none, any other will do. */
+  readonly targets: readonly NodeId[]
+  /** The node whose disk fills. */
+  readonly from?: NodeId
+}
+
+export interface Copying {
+  readonly target: NodeId
+  readonly incarnation: number
+  readonly bytes: number
+  readonly partition: PartitionId
+  readonly base: Offset
+  readonly reason: Need['reason']
+  sources: readonly NodeId[]
+  /** When it began, moved forward by the time up to `excusedMs` that it may have waited for a throttle. */
+  sinceMs: number
+  excusedMs: number
+  orderedMs: number
+}
+
+type Route = Pick<Copying, 'partition' | 'target' | 'sources'>
+
+/** Copies in progress that share the controller's bounds. */
+interface Lane {
+  count: number
+  readonly byTarget: Map<NodeId, { readonly count: number; readonly bytes: number }>
+}
+
+export interface CopyOrders {
+  /** Counted anew in each round. Throttled copies may take days, and must not hold up the repair of other topics. */
+  lanes: { readonly free: Lane; readonly throttled: Lane }
+  /** One copy of a segment at a time. */
+  readonly underWay: Map<SegmentId, Copying>
+  readonly relief: DiskRelief
+  /** When a missing replica last had to wait for other copies. */
+  crowdedOutMs: number
+}
+
+export function createCopyOrders(): CopyOrders {
+  return { lanes: emptyLanes(), underWay: new Map(), relief: new DiskRelief(), crowdedOutMs: Number.NEGATIVE_INFINITY }
+}
+
+const emptyLanes = (): CopyOrders['lanes'] => ({
+  free: { count: 0, byTarget: new Map() },
+  throttled: { count: 0, byTarget: new Map() },
+})
+
+/** A copy that takes too long, or whose target is gone, is given to another node. Waiting for a throttle is not taking too long. */
+export function dropHopeless({ underWay }: CopyOrders, settings: ControllerSettings, round: Round): void {
+  const { metadata, isLive, nowMs } = round
+  for (const [segment, copying] of underWay) {
+    const { target, incarnation, bytes } = copying
+    // At worst it shares the rate with all other copies.
+    const bytesPerMs = throttleOf(round, copying) / 1000 / underWay.size
+    copying.sinceMs += (nowMs - copying.excusedMs) * Math.max(0, 1 - bytesPerMs / slowestBytesPerMs)
+    copying.excusedMs = nowMs
+    const isSame = isLive(target) && metadata.nodes.get(target)?.incarnation === incarnation
+    if (!isSame || nowMs - copying.sinceMs >= settings.repairMs + bytes / slowestBytesPerMs) underWay.delete(segment)
+  }
+}
+
+/** The lowest rate that may hold for a copy, in bytes per second; infinite where no throttle applies. */
+function throttleOf({ metadata }: Round, { partition, target, sources }: Route): number {
+  let rate = replicaThrottle(metadata, 'follower', target, partition)
+  for (const source of sources) rate = Math.min(rate, replicaThrottle(metadata, 'leader', source, partition))
+  return rate
+}
+
+function laneOf({ lanes }: CopyOrders, round: Round, route: Route): Lane {
+  return Number.isFinite(throttleOf(round, route)) ? lanes.throttled : lanes.free
+}
+
+export function countLanes(orders: CopyOrders, round: Round): void {
+  orders.lanes = emptyLanes()
+  for (const copying of orders.underWay.values()) countInLane(orders, round, copying)
+}
+
+function countInLane(orders: CopyOrders, round: Round, copying: Copying): void {
+  const lane = laneOf(orders, round, copying)
+  const { count, bytes } = lane.byTarget.get(copying.target) ?? { count: 0, bytes: 0 }
+  lane.count++
+  lane.byTarget.set(copying.target, { count: count + 1, bytes: bytes + copying.bytes })
+}
+
+export function sendOrder(round: Round, segment: SegmentId, copying: Copying): void {
+  const { partition, sources, target } = copying
+  copying.orderedMs = round.nowMs
+  round.orders.push({ do: 'order', to: target, event: { type: 'repair', partition, segment, sources } })
+}
+
+/** Orders the copy if a node has time for it. `able`: as `ableFor` found them. */
+export function copy(orders: CopyOrders, settings: ControllerSettings, round: Round, need: Need, able: NodeId[]): void {
+  const { id, segment, sources, reason, from } = need
+  const { nowMs, metadata } = round
+  if (from !== undefined && !orders.relief.sheds(from)) return
+  if (reason !== 'missing' && nowMs - orders.crowdedOutMs < yieldMs) return
+  // A copy is checked against the record: a node that has one first reports its checksum.
+  const target = hasChecksum(segment) ? chooseTarget(orders, settings, round, need, able) : sources[0]
+  if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedCopies))) return
+  if (from !== undefined && hasChecksum(segment)) orders.relief.move(from, target, segment.bytes, nowMs)
+  const { incarnation } = metadata.nodes.get(target) as Node
+  const { base, bytes } = segment
+  const times = { sinceMs: nowMs, excusedMs: nowMs, orderedMs: nowMs }
+  const copying = { partition: id, base, reason, target, sources, incarnation, bytes, ...times }
+  orders.underWay.set(segment.id, copying)
+  countInLane(orders, round, copying)
+  sendOrder(round, segment.id, copying)
+}
+
+/** Commands of a level come when all nodes have agreed on it, which is asked for when the first is needed. */
+function mayUse({ metadata, orders }: Round, level: number): boolean {
+  if (metadata.featureLevel >= level) return true
+  const isKnown = [...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= level)
+  const isAsked = orders.some(order => order.do === 'propose' && order.command.do === 'setFeatureLevel')
+  if (isKnown && !isAsked) orders.push({ do: 'propose', command: { do: 'setFeatureLevel', level } })
+  return false
+}
+
+/** Nodes that can be given a replica now. */
+export function receiversOf({ metadata, isLive, roomOf }: Round): NodeId[] {
+  return [...metadata.nodes]
+    .filter(([nodeId, node]) => mayStore(node) && isLive(nodeId) && roomOf(nodeId) === 'lasting')
+    .map(([nodeId]) => nodeId)
+}
+
+/** Of the receivers, those that would meet the need, however busy they are. */
+export function ableFor({ relief }: CopyOrders, round: Round, receivers: readonly NodeId[], need: Need): NodeId[] {
+  const { id: partition, segment, sources, targets, reason, from } = need
+  const { nodes } = round.metadata
+  const others = receivers.filter(nodeId => !sources.includes(nodeId))
+  if (targets.length > 0) {
+    // A segment is copied to one node at a time, so assigned nodes that are not throttled go first.
+    const assigned = others.filter(nodeId => targets.includes(nodeId))
+    const free = assigned.filter(target => !Number.isFinite(throttleOf(round, { partition, target, sources })))
+    return free.length > 0 ? free : assigned
+  }
+  if (reason === 'rack' || reason === 'disk') {
+    const kept = sources.filter(nodeId => nodeId !== from).map(nodeId => nodes.get(nodeId)?.rack)
+    const addsRack = (nodeId: NodeId) => !kept.includes(nodes.get(nodeId)?.rack)
+    if (from === undefined) return others.filter(nodeId => addsRack(nodeId) && !relief.isCrowded(nodeId))
+    return others.filter(nodeId => (addsRack(nodeId) || !addsRack(from)) && relief.fits(nodeId, segment.bytes))
+  }
+  // After a roll one replica often lacks the last batches. Any other node would have to copy the whole segment.
+  const behind = others.filter(nodeId => isReplica(segment, { nodeId, diskId: (nodes.get(nodeId) as Node).diskId }))
+  return behind.length > 0 ? behind : others
+}
+
+/** A replica that lacks its end first; then as many racks as there are, free space, other machines, and the node with the least to do. */
+function chooseTarget(
+  orders: CopyOrders,
+  { repairsMax, repairsPerNodeMax, repairBytesPerNodeMax }: ControllerSettings,
+  round: Round,
+  { id: partition, segment, sources, reason, from }: Need,
+  able: readonly NodeId[],
+): NodeId | undefined {
+  const { metadata, loads } = round
+  const { relief, lanes } = orders
+  const laneTo = (target: NodeId) => laneOf(orders, round, { partition, target, sources })
+  const hasTime = (nodeId: NodeId) => {
+    const lane = laneTo(nodeId)
+    const { count, bytes } = lane.byTarget.get(nodeId) ?? { count: 0, bytes: 0 }
+    if (lane.count >= repairsMax) return false
+    return count === 0 || (count < repairsPerNodeMax && bytes + segment.bytes <= repairBytesPerNodeMax)
+  }
+  const isFull = lanes.free.count >= repairsMax && metadata.brokerConfigs.scopes.size === 0
+  const idle = able.filter(id => !isFull && hasTime(id) && (from === undefined || relief.fits(id, segment.bytes)))
+  if (idle.length === 0) {
+    if (reason === 'missing' && laneTo(able[0] as NodeId) === lanes.free) orders.crowdedOutMs = round.nowMs
+    return undefined
+  }
+  const nodeOf = (nodeId: NodeId) => metadata.nodes.get(nodeId) as Node
+  const staying = sources.filter(nodeId => nodeId !== from && mayStore(nodeOf(nodeId))).map(nodeOf)
+  const racks = new Set(staying.map(({ rack }) => rack))
+  const machines = new Set(staying.map(machineOf))
+  const addsRack = (nodeId: NodeId) => !racks.has(nodeOf(nodeId).rack)
+  // A drain has time, and the replica would be moved to that rack afterwards.
+  if (reason === 'drain' && able.some(addsRack) && !idle.some(addsRack)) return undefined
+  const isCopy = (nodeId: NodeId) => isReplica(segment, { nodeId, diskId: nodeOf(nodeId).diskId })
+  const [target] = idle.sort(
+    (a, b) =>
+      +isCopy(b) - +isCopy(a) ||
+      +addsRack(b) - +addsRack(a) ||
+      +relief.isCrowded(a) - +relief.isCrowded(b) ||
+      +machines.has(machineOf(nodeOf(a))) - +machines.has(machineOf(nodeOf(b))) ||
+      loadOf(loads, a).copies - loadOf(loads, b).copies ||
+      a - b,
+  )
+  // Counted as a copy for the rest of the round, so that not all go to the same node.
+  addLoad(loads, target as NodeId, 0, 1)
+  return target
+}
