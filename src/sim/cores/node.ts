@@ -111,7 +111,7 @@ export class SimNode implements DiskUser {
 
   start(): void {
     this.node.start()
-    this.#readLater()
+    if (this.#world.tuning.isIdle !== true) this.#readLater()
   }
 
   /** Hands over; `onEnd` comes when that is done, or has taken too long. */

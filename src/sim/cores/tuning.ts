@@ -19,6 +19,8 @@ export interface ClusterTuning {
   readonly rotates: boolean
   /** As a topic's configs give them. Left out for none but `chain.rollRecords`. */
   readonly segmentLimits?: SegmentLimits
+  /** Nodes do not confirm their metadata now and then, which tests those reads and keeps them busy. */
+  readonly isIdle?: boolean
   readonly tickMs: number
   readonly raftTickMs: number
   readonly controlMs: number
