@@ -129,8 +129,8 @@ export class KeepingDisk implements Disk {
     return this.#disk.syncDirectory(path)
   }
 
-  space(): Promise<DiskSpace> {
-    return this.#disk.space()
+  space(path?: string): Promise<DiskSpace> {
+    return this.#disk.space(path)
   }
 
   #inTurn<T>(path: string, task: () => Promise<T>): Promise<T> {

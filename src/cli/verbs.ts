@@ -61,5 +61,10 @@ export const verbs: readonly Verb[] = [
     summary: 'Restore a backup into an empty data directory.',
     load: () => import('./backup/restore-command.ts'),
   },
+  {
+    name: 'move-journal',
+    summary: 'Move a stopped node’s journal to another disk, or back.',
+    load: () => import('./move-journal/command.ts'),
+  },
   { name: 'health', summary: 'Check whether a broker is ready.', load: () => import('./health/command.ts') },
 ]

@@ -1,7 +1,10 @@
 /** The options of a cluster inside a program: checked, and as the settings of each of its brokers. */
+import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
+import { invariant } from '../base/invariant.ts'
 import { defaultControllerSettings } from '../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
+import { parseBrokerConfigs } from '../config/configs.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { nodeSettings } from '../node/settings.ts'
 import type { DoorPort, Settings } from '../server/settings/settings.ts'
@@ -15,6 +18,8 @@ export interface ClusterStartOptions
   > {
   /** How many; 3 when left out. They are numbered from 1 on. */
   readonly brokers?: number
+  /** Racks, given to the brokers in turn: with `['a', 'b']`, brokers 1 and 3 are in rack a. */
+  readonly racks?: readonly string[]
   /** Opens the text protocol's port of each broker. */
   readonly text?: boolean
   /** Opens the port of health, metrics and the JSON API of each broker. */
@@ -27,6 +32,7 @@ const brokersMax = 9
 
 const optionNames: ReadonlySet<string> = new Set([
   'brokers',
+  'racks',
   'configs',
   'memoryBytesMax',
   'callsMax',
@@ -40,14 +46,32 @@ const optionNames: ReadonlySet<string> = new Set([
 
 export interface CheckedClusterOptions extends CheckedOptions {
   readonly nodeIds: readonly NodeId[]
+  readonly racks: readonly string[]
 }
 
 /** Throws `CONFIG` with what is wrong. */
 export function checkClusterOptions(options: ClusterStartOptions): CheckedClusterOptions {
   checkNames(options, optionNames, 'startCluster')
-  const { brokers = brokersDefault, ...each } = options
+  const { brokers = brokersDefault, racks = [], ...each } = options
+  if (
+    !Array.isArray(racks) ||
+    !racks.every(rack => typeof rack === 'string' && rack !== '' && parseBrokerConfigs([['broker.rack', rack]]).ok)
+  )
+    throw new TidelogError('CONFIG', 'racks must be an array of names.')
   const count = wholeOption('brokers', brokers, 1, brokersMax)
-  return { ...checkOptions(each), nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId) }
+  return {
+    ...checkOptions(each),
+    racks: [...racks],
+    nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId),
+  }
+}
+
+/** The settings that all brokers share, with this one's rack. */
+export function inRack({ settings, racks }: CheckedClusterOptions, nodeId: NodeId): Settings {
+  if (racks.length === 0) return settings
+  const parsed = parseBrokerConfigs([...settings.broker.given, ['broker.rack', racks[(nodeId - 1) % racks.length]!]])
+  invariant(parsed.ok, 'racks were checked')
+  return { ...settings, broker: parsed.value }
 }
 
 /** The ports that a broker has had: it comes back to them. */

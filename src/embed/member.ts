@@ -7,9 +7,14 @@ import type { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { ClusterPlace } from '../server/cluster.ts'
 import { EmbeddedBroker } from './broker.ts'
-import { clusterNodeSettings, type OwnPorts, settingsOf } from './cluster-options.ts'
+import {
+  type CheckedClusterOptions,
+  clusterNodeSettings,
+  inRack,
+  type OwnPorts,
+  settingsOf,
+} from './cluster-options.ts'
 import { Life } from './life.ts'
-import type { CheckedOptions } from './options.ts'
 
 export interface MemberParts {
   readonly nodeId: NodeId
@@ -17,7 +22,7 @@ export interface MemberParts {
   /** It has an identity already. */
   readonly disk: Disk
   readonly links: Links
-  readonly options: CheckedOptions
+  readonly options: CheckedClusterOptions
   readonly onFatal: ((error: Error) => void) | undefined
 }
 
@@ -109,7 +114,7 @@ export class ClusterMember {
     const { nodeId, nodeIds, options, links, onFatal } = this.#parts
     await this.#ended
     const disk = life.diskOf(this.#parts.disk)
-    const settings = settingsOf(options.settings, nodeId, nodeIds, this.#ports)
+    const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
     const enterCluster = async (): Promise<ClusterPlace> => ({
       identity: (await loadIdentity(disk)) as NodeIdentity,
       peers: links.linkOf(nodeId, life.clock),

@@ -19,8 +19,8 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>
   /** Whether somebody still reads the file as it is. Such a file is not used again; to remove it is all right. */
   isKept?(path: string): boolean
-  /** Where the data directory is, and what room its file system has; for health and reports. */
-  space(): Promise<DiskSpace>
+  /** Where the data directory is, and what room its file system has; for health and reports. With `path`: of the one that holds it. */
+  space(path?: string): Promise<DiskSpace>
 }
 
 export interface DiskSpace {

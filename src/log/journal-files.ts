@@ -348,7 +348,7 @@ export class JournalFiles {
    */
   async #mayFit(): Promise<boolean> {
     if (++this.#looks % looksPerAttempt === 0) return true
-    const space = await this.#disk.space()
+    const space = await this.#disk.space(journalFolder)
     return space.freeBytes >= this.#settings.fileBytes
   }
 

@@ -8,18 +8,28 @@ import { nodeRandom } from '../platform/random.ts'
 import { openStore } from '../platform/store/open.ts'
 import { liesIn, storeText } from '../platform/store/place.ts'
 import { AddOns } from './add-ons.ts'
+import { labelDisk } from './data-dir/disks.ts'
 import { settleNodeId } from './data-dir/own-identity.ts'
 import { settleStore } from './data-dir/restore.ts'
 import { takeDataDir } from './data-dir/take-data-dir.ts'
+import { withJournalOn } from './data-dir/two-disks.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 
 /** Checks and locks the data directory. Returns the add-ons, which live as long as the lock; null where the host uses none. */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<AddOns | null> {
   if (host.disk !== null) return null
-  const { dataDir, acceptDataLoss, restore, shards } = settings
+  const { dataDir, acceptDataLoss, restore, shards, disks, journalDir } = settings
+  const disk = disks === undefined ? null : { index: disks.indexOf(dataDir), count: disks.length }
   const warn = (message: string) => log.warn({ component: 'storage' }, message)
-  const lock = await takeDataDir(dataDir, { acceptDataLoss, restore: restore !== false, shards, warn })
+  const lock = await takeDataDir(dataDir, {
+    acceptDataLoss,
+    restore: restore !== false,
+    shards,
+    disk,
+    journalDir,
+    warn,
+  })
   opened.defer(() => lock.release())
   if (!host.usesAddOns) return null
   const addOns = new AddOns(settings.broker.settings, lock, log.child({ component: 'storage' }))
@@ -57,7 +67,9 @@ export async function openDisk({ settings, host, log, signal }: Startup, addOns:
     )
   await addOns?.prepare(signal)
   const { lent, calls } = addOns ?? { lent: null, calls: () => threadCalls }
-  return nodeDisk(settings.dataDir, { onUnsyncedFolders, onCachedWrites, lent, calls })
+  const diskAt = (path: string) => nodeDisk(path, { onUnsyncedFolders, onCachedWrites, lent, calls })
+  const { dataDir, journalDir } = settings
+  return journalDir === undefined ? diskAt(dataDir) : withJournalOn(diskAt(dataDir), diskAt(journalDir))
 }
 
 /** Compares the data directory with the object store, and restores it from there if the settings ask for that. */
@@ -73,6 +85,9 @@ export async function restoreFromStore(
   if (settings.restore) await settleId(startup)
 }
 
-function settleId({ settings, log }: Startup): Promise<void> {
-  return settleNodeId(settings, message => log.warn({ component: 'storage' }, message))
+async function settleId({ settings, log }: Startup): Promise<void> {
+  await settleNodeId(settings, message => log.warn({ component: 'storage' }, message))
+  const { dataDir, disks, nodeId } = settings
+  if (disks === undefined) return
+  await labelDisk(dataDir, { index: disks.indexOf(dataDir), count: disks.length, nodeId: nodeId?.nodeId ?? -1 })
 }

@@ -34,6 +34,8 @@ export interface EngineClusterOptions {
   readonly store?: ObjectStore
   /** Broker configs, as `--set name=value`. */
   readonly set?: Readonly<Record<string, string>>
+  /** Of nodes 1, 2, … */
+  readonly racks?: readonly string[]
   readonly retentionCheckMs?: number
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
@@ -193,7 +195,7 @@ export class EngineCluster implements AsyncDisposable {
         identity,
         network: { send: (to, _channel, message) => this.#send(identity.nodeId as NodeId, to, message) },
         nodeIds: () => Array.from({ length: count }, (_, i) => (i + 1) as NodeId),
-        rack: '',
+        rack: this.#options.racks?.[identity.nodeId - 1] ?? '',
         settings: nodeSettings,
       },
     )

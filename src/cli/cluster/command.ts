@@ -57,12 +57,19 @@ export function define(program: Command): void {
       'the first node’s inter-node port (default: the Kafka port + 300)',
       wholeNumber(1, 65_535),
     )
+    .option('--rack <NAME,…>', 'racks, given to the nodes in turn: a,b,c', collect(parseRacks))
     .option('--set <NAME=VALUE>', 'a broker config for all nodes; may be repeated', collect(parsePair))
     .addOption(new Option('--log-level <LEVEL>', 'log level of the nodes').choices(logLevels).default('warn'))
     .option('--no-restart', 'do not restart a node that exits (default: restart it after a second)')
     .action(async flags => {
       process.exitCode = await (await import('./start.ts')).startCluster(flags)
     })
+}
+
+function parseRacks(text: string): readonly string[] {
+  const racks = text.split(',').map(rack => rack.trim())
+  if (racks.includes('')) throw new InvalidArgumentError('It must be names separated by commas.')
+  return racks
 }
 
 function portOrOff(text: string): number | 'off' {

@@ -11,6 +11,8 @@ export interface ProcessesOptions {
   /** By the node's number: the program and its arguments. */
   readonly commands: ReadonlyMap<number, readonly [string, ...string[]]>
   readonly restarts: boolean
+  /** As of a `Supervisor`. */
+  readonly mayLack?: number
   readonly environmentOf: (node: number) => NodeJS.ProcessEnv
   /** A line of a node; null: they write where this process does. */
   readonly onLine: ((node: number, line: string) => void) | null
@@ -38,7 +40,7 @@ export function ownProgram(): readonly [string, ...string[]] {
 
 /** Runs the nodes until the end of all; `stopped` gives an event for each time that somebody asks for it. */
 export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void) => void): Promise<number> {
-  const supervisor = newSupervisor([...options.commands.keys()], options.restarts)
+  const supervisor = newSupervisor([...options.commands.keys()], options.restarts, options.mayLack)
   const children = new Map<number, ChildProcess>()
   return new Promise(resolve => {
     const happen = (event: SupervisorEvent): void => {

@@ -27,6 +27,7 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly peerPort?: number
   readonly restart: boolean
   readonly set?: readonly (readonly [string, string])[]
+  readonly rack?: readonly (readonly string[])[]
   readonly logLevel: LogLevel
 }
 
@@ -46,8 +47,13 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
     '--log-level',
     flags.logLevel,
   ]
+  const racks = flags.rack?.flat() ?? []
+  const rackOf = ({ nodeId }: LocalNode) => (racks.length === 0 ? [] : [`--rack=${racks[(nodeId - 1) % racks.length]}`])
   const commands = new Map(
-    nodes.map(node => [node.nodeId, [...program, ...startWords(node, nodes, more)] as [string, ...string[]]]),
+    nodes.map(node => [
+      node.nodeId,
+      [...program, ...startWords(node, nodes, [...more, ...rackOf(node)])] as [string, ...string[]],
+    ]),
   )
   const showLine = await lineWriter()
   const kafka = nodes.map(node => `localhost:${node.kafka}`).join(',')

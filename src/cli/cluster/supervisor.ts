@@ -20,6 +20,8 @@ interface Supervised {
 export interface Supervisor {
   readonly nodes: ReadonlyMap<number, Supervised>
   readonly restarts: boolean
+  /** How many nodes may be given up at the start while the others go on. */
+  readonly mayLack: number
   /** All nodes were ready at some time. */
   wasWhole: boolean
   isStopping: boolean
@@ -56,10 +58,11 @@ export const stopMsMax = 15_000
 /** Started again, a node would end with these again: a setting, a damaged directory, a broken disk. */
 const lasting: ReadonlySet<number | null> = new Set([exitCodes.usage, exitCodes.storage, exitCodes.config])
 
-export function newSupervisor(nodes: readonly number[], restarts: boolean): Supervisor {
+export function newSupervisor(nodes: readonly number[], restarts: boolean, mayLack = 0): Supervisor {
   return {
     nodes: new Map(nodes.map(node => [node, { phase: 'starting', failures: 0 }])),
     restarts,
+    mayLack,
     wasWhole: false,
     isStopping: false,
     exitCode: exitCodes.ok,
@@ -99,9 +102,15 @@ function onReady(supervisor: Supervisor, nodeId: number): SupervisorEffect[] {
   node.failures = 0
   const again = supervisor.wasWhole
   const told: SupervisorEffect[] = again ? [{ do: 'say', text: `node ${nodeId} is back` }] : []
-  if (supervisor.isStopping || ![...supervisor.nodes.values()].every(({ phase }) => phase === 'ready')) return told
+  return [...told, ...whenWhole(supervisor)]
+}
+
+function whenWhole(supervisor: Supervisor): SupervisorEffect[] {
+  const again = supervisor.wasWhole
+  const isAwaited = ({ phase }: Supervised) => phase !== 'ready' && (again || phase !== 'given up')
+  if (supervisor.isStopping || [...supervisor.nodes.values()].some(isAwaited)) return []
   supervisor.wasWhole = true
-  return [...told, { do: 'whole', again }]
+  return [{ do: 'whole', again }]
 }
 
 function onEnded(
@@ -120,14 +129,15 @@ function onEnded(
     node.phase = 'given up'
     const exitCode = code === null || code === exitCodes.ok ? exitCodes.runtime : code
     // A cluster that cannot even begin is no use to anybody.
-    if (!supervisor.wasWhole) {
+    const givenUp = [...supervisor.nodes.values()].filter(({ phase }) => phase === 'given up').length
+    if (!supervisor.wasWhole && givenUp > supervisor.mayLack) {
       const text = `${how} before the cluster was ready, so the other nodes are stopped; see its log above`
       return [{ do: 'say', text }, ...stop(supervisor, exitCode)]
     }
     const why = lasting.has(code) ? 'it would fail with the same error' : '--no-restart is set'
     const text = `${how} and is not restarted: ${why}`
     supervisor.exitCode = exitCode
-    return [{ do: 'say', text }, ...endWhenAllAre(supervisor)]
+    return [{ do: 'say', text }, ...whenWhole(supervisor), ...endWhenAllAre(supervisor)]
   }
   node.phase = 'resting'
   const ms = wasReady ? restMs : Math.min(restMs * 2 ** node.failures++, restMsMax)

@@ -8,11 +8,14 @@ import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { mustHaveTokenKeys } from '../../server/auth/users.ts'
+import { checkDisk, type DiskLabel, labelsOf } from '../../server/data-dir/disks.ts'
+import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { takeDataDir } from '../../server/data-dir/take-data-dir.ts'
 import { type Logger, openLog } from '../../server/logging/log.ts'
 import type { Settings } from '../../server/settings/settings.ts'
 import {
   environmentOfShard,
+  firstNodeIdOf,
   type Machine,
   portsOfShard,
   portsProblem,
@@ -32,7 +35,8 @@ import { refusalIn } from './refusal.ts'
 export async function startShards(settings: Settings, warnings: readonly string[]): Promise<number> {
   const log = (await openLog(settings.logLevel, process.stderr.isTTY)).child({ component: 'shards' })
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)
-  const places = await settleMachine(settings, log)
+  const labels = await labelsOf(settings.disks ?? [])
+  const places = await settleMachine(settings, labels, log)
   const words = [...ownProgram(), ...process.argv.slice(2)] as [string, ...string[]]
   const byNode = new Map(places.map(place => [settingsOfShard(settings, place).cluster!.nodeId as number, place]))
   const readyLines = new Map<number, string>()
@@ -42,6 +46,8 @@ export async function startShards(settings: Settings, warnings: readonly string[
     {
       commands: new Map([...byNode.keys()].map(node => [node, words])),
       restarts: true,
+      // Once the disks have formed their cluster, a majority of them can start it.
+      mayLack: labels.some(label => label !== null) ? Math.floor((settings.shards - 1) / 2) : 0,
       environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardPlace) }),
       onLine: null,
       onReady: (node, line) => readyLines.set(node, line),
@@ -52,14 +58,14 @@ export async function startShards(settings: Settings, warnings: readonly string[
         say(why)
       },
       // What a shard refused at the start was said, and is all that there is to say.
-      say: text => (wasWhole || refusals.size === 0) && log.warn(text),
+      say: text => (wasWhole || refusals.size === 0 || settings.disks !== undefined) && log.warn(text),
       onStarted: pids => log.info({ processes: Object.fromEntries(pids) }, 'each shard has its process'),
       onWhole: again => {
         wasWhole = true
         refusals.clear()
         if (again) return log.info('all shards are ready again')
-        const lines = [...byNode.keys()].map(node => readyLines.get(node) ?? '')
-        write(`${readyLineOf(lines, settings.dataDir)}\n`).catch(() => undefined)
+        const lines = [...byNode.keys()].flatMap(node => readyLines.get(node) ?? [])
+        write(`${readyLineOf(lines, settings.disks?.join(',') ?? settings.dataDir)}\n`).catch(() => undefined)
       },
     },
     ask => onStopSignals(ask),
@@ -69,24 +75,30 @@ export async function startShards(settings: Settings, warnings: readonly string[
 }
 
 /** Throws what would keep any shard from starting. */
-async function settleMachine(settings: Settings, log: Logger): Promise<readonly ShardPlace[]> {
-  const { dataDir, acceptDataLoss, restore, shards, nodeId: given } = settings
+async function settleMachine(
+  settings: Settings,
+  labels: readonly (DiskLabel | null)[],
+  log: Logger,
+): Promise<readonly ShardPlace[]> {
+  const { dataDir, acceptDataLoss, restore, shards, nodeId: given, disks, journalDir } = settings
+  for (const [index, label] of labels.entries())
+    if (label !== null) await checkDisk(disks![index]!, { index, count: shards })
+  // The first disk may be the one that has failed.
+  const known = labels.find(label => label !== null)
+  const options = { acceptDataLoss, restore: restore !== false, shards, journalDir, warn: () => undefined }
   // Released again for the first shard: nobody who uses the directory is disturbed.
-  const lock = await takeDataDir(dataDir, {
-    acceptDataLoss,
-    restore: restore !== false,
-    shards,
-    warn: () => undefined,
-  })
+  const lock = await (known === undefined
+    ? takeDataDir(dataDir, { ...options, disk: disks ? { index: 0, count: shards } : null })
+    : lockDataDir(disks![known.index]!))
   let identity: NodeIdentity | null
   try {
-    identity = await loadIdentity(nodeDisk(dataDir))
+    identity = known === undefined ? await loadIdentity(nodeDisk(dataDir)) : null
     if (settings.makesCertificate) await makeCertificate(settings, log)
     await mustHaveFiles(settings, log)
   } finally {
     await lock.release()
   }
-  const nodeId = given?.isRequired ? given.nodeId : (identity?.nodeId ?? given?.nodeId ?? 1)
+  const nodeId = given?.isRequired ? given.nodeId : (firstNodeIdOf(known) ?? identity?.nodeId ?? given?.nodeId ?? 1)
   const placesWith = (machine: Machine) => Array.from({ length: shards }, (_, index) => ({ ...machine, index }))
   const secret = randomBytes(32).toString('hex')
   const draft = placesWith({ nodeId, secret, peerPorts: Array<number>(shards).fill(0) })

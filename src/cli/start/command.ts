@@ -25,7 +25,9 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   let given: ReturnType<typeof readSettings>
   try {
     const memoryLimitBytes = process.constrainedMemory()
-    given = readSettings({ flags, environment: process.env, readFile: readFileSync, memoryLimitBytes })
+    const sources = { flags, environment: process.env, readFile: readFileSync, memoryLimitBytes }
+    const hasDisks = (flags.get('data-dir')?.length ?? 0) > 1
+    given = hasDisks ? await (await import('../shards/disks.ts')).readSettingsWithDisks(sources) : readSettings(sources)
   } catch (error) {
     return refuse(error)
   }

@@ -52,7 +52,7 @@ export interface Allowed {
 }
 
 /** Throws `CORRUPT` for a directory that is not whole. Nobody else may be using it. */
-export async function checkWhole(path: string, { acceptDataLoss, restore }: Allowed): Promise<void> {
+export async function checkWhole(path: string, { acceptDataLoss, restore }: Allowed, journalDir = path): Promise<void> {
   const names = await fs.readdir(path)
   // Of everything that a node writes the identity is the first, and of what a restore writes the last.
   if (names.includes('metadata') && !names.includes('identity') && !restore) {
@@ -60,7 +60,7 @@ export async function checkWhole(path: string, { acceptDataLoss, restore }: Allo
     throw refusal(path, 'CORRUPT', `${what}; start with --restore again, or ${advice}`)
   }
   const tables = names.filter(name => /^checkpoint\.\d+$/.test(name))
-  const journal = (await namesIn(join(path, journalFolder))).filter(name => name.endsWith('.journal'))
+  const journal = (await namesIn(join(journalDir, journalFolder))).filter(name => name.endsWith('.journal'))
   const partitions = await namesIn(join(path, topicsFolder))
   if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return
   if (!names.includes('identity')) throw refusal(path, 'CORRUPT', `has records, but no file identity; ${advice}`)
@@ -71,7 +71,7 @@ export async function checkWhole(path: string, { acceptDataLoss, restore }: Allo
       `has no journal, where the newest records and topics are; ${advice}, or start with --accept-data-loss to continue without them`,
     )
   }
-  const contradiction = await findContradiction(path, tables, journal)
+  const contradiction = await findContradiction(path, journalDir, tables, journal)
   if (contradiction !== null && !acceptDataLoss) {
     throw refusal(path, 'CORRUPT', `has files of different times (${contradiction}); ${advice}`)
   }
@@ -83,11 +83,12 @@ function refusal(path: string, code: 'CONFIG' | 'CORRUPT', what: string): Tidelo
   return new TidelogError(code, `data directory ${path}: ${what}`)
 }
 
-async function namesIn(folder: string): Promise<string[]> {
+/** Empty where there is no such folder. */
+export async function namesIn(folder: string): Promise<string[]> {
   try {
     return await fs.readdir(folder)
   } catch (error) {
-    if (systemCode(error) === 'ENOENT') return []
+    if (systemCode(error) === 'ENOENT' || systemCode(error) === 'ENOTDIR') return []
     throw error
   }
 }
@@ -113,6 +114,7 @@ async function checkAccess(path: string, names: readonly string[]): Promise<void
 /** What shows that the files were never together, as a copy over a newer directory leaves them; null where nothing does. */
 async function findContradiction(
   path: string,
+  journalDir: string,
   tables: readonly string[],
   journal: readonly string[],
 ): Promise<string | null> {
@@ -130,7 +132,7 @@ async function findContradiction(
     return 'identity is older than the newest checkpoint'
   const lives: number[] = []
   for (const name of journal) {
-    const header = await readJournalHeader(join(path, journalFolder, name))
+    const header = await readJournalHeader(join(journalDir, journalFolder, name))
     if (header === null || 'unknownVersion' in header || header.fileSeq === unusedFileSeq) continue
     if (identity !== null && header.diskId.toString('hex') !== identity.diskId)
       return `${journalFolder}/${name} is of another node`

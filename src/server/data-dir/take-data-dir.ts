@@ -4,6 +4,8 @@ import { join, resolve } from 'node:path'
 import { keptFolder } from '../../backup/keeping-disk.ts'
 import { checkOwner, checkShards, checkWhole } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
+import { checkDisk, type DiskLabel } from './disks.ts'
+import { takeJournalDir } from './journal-dir.ts'
 import { type DataDirLock, lockDataDir } from './lock.ts'
 
 export interface TakeOptions {
@@ -13,6 +15,9 @@ export interface TakeOptions {
   readonly restore?: boolean
   /** How many shards the machine has (`server/settings/shards.ts`). */
   readonly shards?: number
+  /** Which of several data disks it is. */
+  readonly disk?: Pick<DiskLabel, 'index' | 'count'> | null
+  readonly journalDir?: string | null | undefined
   readonly warn: (message: string) => void
 }
 
@@ -22,21 +27,29 @@ export interface TakeOptions {
  */
 export async function takeDataDir(
   dataDir: string,
-  { acceptDataLoss, restore = false, shards = 1, warn }: TakeOptions,
+  { acceptDataLoss, restore = false, shards = 1, disk = null, journalDir = null, warn }: TakeOptions,
 ): Promise<DataDirLock> {
   const path = resolve(dataDir)
   await makeDataDir(path)
   await checkOwner(path)
-  await checkShards(path, shards)
+  await checkShards(path, disk === null ? shards : 1)
+  await checkDisk(path, disk ?? { index: 0, count: 1 })
   const lock = await lockDataDir(path)
+  const locks = [lock]
+  const release = async () => {
+    for (const one of locks.toReversed()) await one.release()
+  }
   try {
-    await checkWhole(path, { acceptDataLoss, restore })
+    const journal = await takeJournalDir(path, journalDir, acceptDataLoss)
+    if (journal !== null) locks.push(journal.lock)
+    await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
+    await journal?.bind()
   } catch (error) {
-    await lock.release()
+    await release()
     throw error
   }
   // What a backup still needed when the process before was killed.
   await rm(join(path, keptFolder), { recursive: true, force: true })
-  if (lock.gap !== null) warn(lock.gap)
-  return lock
+  for (const { gap } of locks) if (gap !== null) warn(gap)
+  return { ...lock, release }
 }

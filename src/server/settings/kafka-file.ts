@@ -24,7 +24,9 @@ export function fromKafka(settings: readonly GivenSetting[], findings: Findings,
     switch (name) {
       case 'log.dir':
       case 'log.dirs':
-        findings.warnings.push(`${place}: not used; this broker keeps its data in --data-dir`)
+        findings.warnings.push(
+          `${place}: not used; this broker keeps its data in --data-dir${text.includes(',') ? ', which can be repeated for several disks' : ''}`,
+        )
         return []
       case 'node.id':
         return isGiven('node-id') ? [] : [{ name: 'node-id', text, place, isKafkas: true }]

@@ -37,6 +37,10 @@ import { ownFiles, readTls, type TlsConfig, type TlsSettings, tlsConfigs } from 
 
 export interface Settings {
   readonly dataDir: string
+  /** Left out where the journal is in the data directory. */
+  readonly journalDir?: string | undefined
+  /** The data directories of all shards, where each has a disk of its own. */
+  readonly disks?: readonly string[]
   /** Null: the data directory's; a new one is of node 1. */
   readonly nodeId: GivenNodeId | null
   /** Null: this node is by itself. */
@@ -118,7 +122,18 @@ export interface OptionDefinition {
 
 /** Every option but the broker configs, in the order of the help. */
 export const optionTable = [
-  { name: 'data-dir', value: 'DIR', default: './data', help: 'the data directory' },
+  {
+    name: 'data-dir',
+    value: 'DIR',
+    default: './data',
+    help: 'the data directory; repeat the flag to run one node for each disk',
+  },
+  {
+    name: 'journal-dir',
+    value: 'DIR',
+    default: null,
+    help: "a directory for the journal, on a disk of its own (default: in the data directory); 'tidelog move-journal' moves an existing one",
+  },
   {
     name: 'host',
     value: 'HOST',
@@ -161,6 +176,12 @@ export const optionTable = [
     value: 'N',
     default: null,
     help: "this node's id (default: the id in the data directory; 1 for a new directory)",
+  },
+  {
+    name: 'rack',
+    value: 'NAME',
+    default: null,
+    help: "this node's rack or availability zone; the same as broker.rack",
   },
   {
     name: 'peers',
@@ -303,6 +324,7 @@ const isOwn = (name: string) => ownConfigs.has(name) || isOfListener(name)
 
 function asOption(setting: GivenSetting): GivenSetting {
   const [, ofSet = '', text = ''] = (setting.name === 'set' && /^\s*([^\s=]+)\s*=(.*)$/s.exec(setting.text)) || []
+  if (setting.name === 'rack') return { ...setting, name: 'broker.rack' }
   const own = isOwn(ofSet) ? { ...setting, name: ofSet, text: text.trim() } : setting
   return own.name === storeConfig ? { ...own, name: 'store' } : own
 }
@@ -387,6 +409,7 @@ function interpret(
     errors.push('--shards are all nodes of their cluster, and --peers names others; leave out one of them.')
   const settings = {
     dataDir: read('data-dir', parsePath),
+    ...(find('journal-dir') && { journalDir: read('journal-dir', parsePath) }),
     nodeId: nodeId === undefined ? null : { nodeId, isRequired: cluster !== null || !find('node-id')?.isKafkas },
     cluster,
     shards,

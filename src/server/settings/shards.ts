@@ -3,7 +3,7 @@
  * what is its own follows from the machine's settings by one rule: numbers and ports are a hundred above those of the shard before.
  *
  * The first keeps its data where a node by itself has it, the others in folders in there. So a directory needs no change to become a
- * machine's, and no program takes the directory of several for an empty one.
+ * machine's, and no program takes the directory of several for an empty one. With several `--data-dir`, each has one of those instead.
  */
 import { join } from 'node:path'
 import type { NodeId } from '../../base/ids.ts'
@@ -55,7 +55,8 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
   const raisedDoor = (door: DoorPort | null) => door && { ...door, port: raised(door.port) }
   return {
     ...settings,
-    dataDir: dataDirOf(settings.dataDir, index),
+    dataDir: settings.disks?.[index] ?? dataDirOf(settings.dataDir, index),
+    ...(settings.journalDir !== undefined && { journalDir: dataDirOf(settings.journalDir, index) }),
     nodeId: { nodeId: own.nodeId, isRequired: true },
     cluster: {
       nodeId: own.nodeId,
@@ -78,11 +79,15 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
     restore: index === 0 && settings.restore,
     // All show the one that was made before they were started.
     makesCertificate: false,
-    broker: brokerOfShard(settings.broker, machine.peerPorts.length),
+    broker: brokerOfShard(settings, machine.peerPorts.length),
   }
 }
 
 const nodeIdOf = ({ nodeId }: Machine, index: number) => (nodeId + index * stride) as NodeId
+
+/** The id of the first shard, by that of another. */
+export const firstNodeIdOf = (shard?: { readonly nodeId: number; readonly index: number }) =>
+  shard && shard.nodeId - shard.index * stride
 
 export const dataDirOf = (dataDir: string, index: number) => (index === 0 ? dataDir : join(dataDir, folderOf(index)))
 const folderOf = (index: number) => `shard-${index + 1}`
@@ -102,7 +107,7 @@ const oneCopy = {
 }
 
 /** Memory is the machine's, and each shard gets its part. */
-function brokerOfShard(broker: BrokerConfigs, shards: number): BrokerConfigs {
+function brokerOfShard({ broker, disks }: Settings, shards: number): BrokerConfigs {
   const { logCacheBytesMax, requestBudgetBytesMax, archive, compaction } = broker.settings
   const parts = {
     'tidelog.log.cache.bytes': logCacheBytesMax,
@@ -111,7 +116,7 @@ function brokerOfShard(broker: BrokerConfigs, shards: number): BrokerConfigs {
     'log.cleaner.dedupe.buffer.size': compaction.mapBytesMax,
   }
   const parsed = parseBrokerConfigs([
-    ...Object.entries(oneCopy),
+    ...Object.entries(disks === undefined ? oneCopy : {}),
     ...broker.given,
     ...Object.entries(parts).map(([name, bytes]) => [name, String(partOf(bytes, shards))] as const),
   ])

@@ -1,0 +1,30 @@
+/** What a repeated `--data-dir` means for the settings. */
+import { resolve } from 'node:path'
+import { TidelogError } from '../../base/errors.ts'
+import { isOnlyLastUsed } from '../../server/data-dir/disks.ts'
+import { readSettings, type SettingSources } from '../../server/settings/settings.ts'
+import { shardsMax } from '../../server/settings/shards.ts'
+
+export async function readSettingsWithDisks(sources: SettingSources): Promise<ReturnType<typeof readSettings>> {
+  const given = sources.flags.get('data-dir') ?? []
+  const disks = [...new Map(given.map(one => [resolve(one), one])).values()]
+  if (disks.length < 2) return readSettings(sources)
+  const last = given.at(-1) as string
+  if (await isOnlyLastUsed([...disks.filter(one => resolve(one) !== resolve(last)), last])) {
+    const { settings, warnings } = readSettings(sources)
+    const warning = `only the last --data-dir is used, as ${last} has a node's data; to add disks to that node, name it first`
+    return { settings, warnings: [...warnings, warning] }
+  }
+  if (disks.some(one => one.trim() === '')) throw new TidelogError('CONFIG', "--data-dir: '' is not a folder.")
+  if (disks.length > shardsMax) throw new TidelogError('CONFIG', `--data-dir can be given ${shardsMax} times at most.`)
+  const flags = new Map(sources.flags).set('data-dir', disks.slice(0, 1))
+  const { settings, warnings } = readSettings({ ...sources, flags })
+  if (settings.shards !== 1 && settings.shards !== disks.length)
+    throw new TidelogError('CONFIG', 'several --data-dir start one shard for each; leave out --shards.')
+  if (settings.cluster !== null)
+    throw new TidelogError(
+      'CONFIG',
+      'several --data-dir start one node for each, and --peers is for one node; start a process for each disk.',
+    )
+  return { settings: { ...settings, shards: disks.length, disks }, warnings }
+}

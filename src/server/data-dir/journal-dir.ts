@@ -1,0 +1,164 @@
+/**
+ * A journal on a disk of its own (`--journal-dir`).
+ *
+ *     data/journal       a file with a random id, in place of the folder; earlier releases cannot open it, and so lose nothing
+ *     fast/owner         the same id
+ *     fast/journal/      the journal's files
+ *
+ * Every move draws a new id, so a journal that was left behind is never taken for the current one.
+ */
+import { randomBytes } from 'node:crypto'
+import * as fs from 'node:fs/promises'
+import { join, resolve, sep } from 'node:path'
+import { keptFolder } from '../../backup/keeping-disk.ts'
+import { TidelogError } from '../../base/errors.ts'
+import { journalFolder } from '../../log/journal-files.ts'
+import { syncFolder } from '../../platform/disk/folder-sync.ts'
+import { namesIn } from './content.ts'
+import { makeDataDir } from './data-dir.ts'
+import { readLabel, writeLabel } from './labels.ts'
+import { type DataDirLock, lockDataDir } from './lock.ts'
+
+/** `directory` is the other of the two, for messages and for a move. */
+const link = { id: '', directory: '' }
+const ownerFile = 'owner'
+/** A move's copy until the move is committed, and the original from just before that. */
+const arriving = `${journalFolder}.moving-in`
+const leaving = `${journalFolder}.moving-out`
+
+/** Null where the journal is in the data directory. */
+export async function journalDirOf(dataDir: string): Promise<string | null> {
+  return (await readLabel(join(dataDir, journalFolder), link))?.directory ?? null
+}
+
+export interface TakenJournalDir {
+  readonly lock: DataDirLock
+  /** After all checks have passed: records that the two directories belong together. */
+  bind(): Promise<void>
+}
+
+/** Checks and locks the journal directory of a locked data directory. Null where there is none. */
+export async function takeJournalDir(
+  dataDir: string,
+  given: string | null,
+  acceptDataLoss: boolean,
+): Promise<TakenJournalDir | null> {
+  await finishMove(dataDir)
+  const known = await readLabel(join(dataDir, journalFolder), link)
+  if (given === null) {
+    if (known === null) return null
+    const advice = `start with --journal-dir ${known.directory}, or bring it back with 'tidelog move-journal'`
+    throw new TidelogError('CONFIG', `data directory ${dataDir}: its journal is on another disk; ${advice}`)
+  }
+  const path = resolve(given)
+  const isOwn = async () => known !== null && (await readLabel(join(path, ownerFile), link))?.id === known.id
+  const check = async () => {
+    if (await isOwn()) return
+    if ((await namesIn(join(dataDir, journalFolder))).length > 0) {
+      const advice = `move it with 'tidelog move-journal --data-dir ${dataDir} --to ${path}', or start without --journal-dir`
+      throw refusal(path, `the journal is still in the data directory; ${advice}`)
+    }
+    await mustBeUnused(path, dataDir)
+    if (known === null || acceptDataLoss) return
+    const advice =
+      'if that disk is lost, start with --accept-data-loss to continue without the newest records and topics'
+    throw refusal(path, `does not have the journal of ${dataDir}, and may not be mounted; ${advice}`)
+  }
+  // Before the lock too: a refused start leaves nothing on an empty mount point.
+  await check()
+  await makeDataDir(path)
+  const lock = await lockDataDir(path)
+  try {
+    await check()
+    if (await isOwn()) await finishMove(path)
+  } catch (error) {
+    await lock.release()
+    throw error
+  }
+  const bind = async () => {
+    const id = known !== null && (await isOwn()) ? known.id : await claim(path, dataDir)
+    if (known === null) await fs.rm(join(dataDir, journalFolder), { recursive: true, force: true })
+    if (known?.id !== id || known.directory !== path)
+      await writeLabel(join(dataDir, journalFolder), { id, directory: path })
+    await fs.rm(join(path, keptFolder), { recursive: true, force: true })
+  }
+  return { lock, bind }
+}
+
+/**
+ * Moves the journal of a data directory, which the caller has taken, to `to`; that may be the data directory itself. The entry `journal`
+ * in the data directory says at every moment which copy counts, so a move that is interrupted loses nothing.
+ */
+export async function moveJournal(dataDir: string, to: string): Promise<void> {
+  const from = (await journalDirOf(dataDir)) ?? dataDir
+  if (from === to) return
+  const entry = join(dataDir, journalFolder)
+  if (to === dataDir) {
+    await copyJournal(from, to)
+    await fs.rm(entry)
+  } else {
+    await mustBeUnused(to, dataDir)
+    await makeDataDir(to)
+    const lock = await lockDataDir(to)
+    try {
+      await mustBeUnused(to, dataDir)
+      await fs.rm(join(to, journalFolder), { recursive: true, force: true })
+      await copyJournal(from, to)
+      const id = await claim(to, dataDir)
+      if (from === dataDir) await fs.rename(entry, join(dataDir, leaving))
+      await writeLabel(entry, { id, directory: to })
+      await finishMove(to)
+    } finally {
+      await lock.release()
+    }
+  }
+  await finishMove(dataDir)
+  if (from === dataDir) return
+  for (const name of [journalFolder, ownerFile]) await fs.rm(join(from, name), { recursive: true, force: true })
+}
+
+/** Where `journal` is missing, the move's folder is complete and takes its place. Otherwise that folder does not count. */
+async function finishMove(path: string): Promise<void> {
+  const names = await namesIn(path)
+  for (const name of [leaving, arriving].filter(one => names.includes(one))) {
+    if (names.includes(journalFolder)) await fs.rm(join(path, name), { recursive: true })
+    else await fs.rename(join(path, name), join(path, journalFolder))
+    names.push(journalFolder)
+    await syncFolder(path)
+  }
+}
+
+async function copyJournal(from: string, to: string): Promise<void> {
+  const folder = join(to, arriving)
+  await fs.rm(folder, { recursive: true, force: true })
+  await fs.mkdir(folder)
+  for (const name of (await namesIn(join(from, journalFolder))).filter(one => one.endsWith('.journal'))) {
+    await fs.copyFile(join(from, journalFolder, name), join(folder, name))
+    await using file = await fs.open(join(folder, name), 'r+')
+    await file.sync()
+  }
+  await syncFolder(folder)
+  await syncFolder(to)
+}
+
+async function claim(path: string, dataDir: string): Promise<string> {
+  const id = randomBytes(16).toString('hex')
+  await writeLabel(join(path, ownerFile), { id, directory: dataDir })
+  return id
+}
+
+async function mustBeUnused(path: string, dataDir: string): Promise<void> {
+  if (`${path}${sep}`.startsWith(`${dataDir}${sep}`)) throw refusal(path, 'must be outside the data directory')
+  const names = await namesIn(path)
+  if (names.includes('identity')) throw refusal(path, 'is a data directory; choose an empty directory')
+  const owner = await readLabel(join(path, ownerFile), link)
+  // A move that was committed and not finished has left the only copy under another name.
+  const ownersLink = owner === null ? null : await readLabel(join(owner.directory, journalFolder), link)
+  const isPromised = owner !== null && ownersLink?.id === owner.id
+  if (!isPromised && (await namesIn(join(path, journalFolder))).length === 0) return
+  const whose = owner === null ? '' : ` (last used with ${owner.directory})`
+  const advice = 'check that both disks are mounted, and empty it only if that data directory is lost'
+  throw refusal(path, `has a journal that does not belong to ${dataDir}${whose}; ${advice}`)
+}
+
+const refusal = (path: string, what: string) => new TidelogError('CONFIG', `journal directory ${path}: ${what}`)
