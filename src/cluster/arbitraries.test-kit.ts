@@ -136,6 +136,14 @@ export function commandFor(metadata: Metadata, step: Step): Command {
     case 'closeJournal':
     case 'takeIn':
       return journalCommand(metadata, { ...step, what })
+    case 'takeNodeId': {
+      const known = [{ nodeId: (1 + (amount % nodesMax)) as NodeId, host: 'founder', port: 9093 }]
+      return { do: what, diskId: diskOf(9, amount % 4), wanted: (off === 0 ? -1 : pick % nodesMax) as NodeId, known }
+    }
+    case 'setPeerAddress': {
+      const nodeId = (1 + (pick % nodesMax)) as NodeId
+      return { do: what, nodeId, incarnation: metadata.recordedIncarnation(nodeId) + off, host: 'moved', port: amount }
+    }
     case 'setNodeState': {
       const state = ['active', 'draining', 'draining', 'lost', 'removed'][amount % 5] as string
       return { do: what, nodeId: (1 + (pick % nodesMax)) as NodeId, state, acceptsDataLoss: off !== 0, nowMs: pick }

@@ -43,6 +43,7 @@ import {
   nodeId,
   nodeRole,
   offset,
+  peerAddress,
   placement,
   quotaEntity,
   replica,
@@ -352,6 +353,10 @@ export const commandTables = {
     0,
     dynamicConfigs,
   ),
+  /** Gives a joining node's disk its id: `wanted`, or a new one for -1. `known`: the addresses that the proposer has. */
+  takeNodeId: row(41, 'TakeNodeId', { diskId, wanted: nodeId, known: array(peerAddress) }, 0, elastic),
+  /** Where other nodes reach a node. */
+  setPeerAddress: row(42, 'SetPeerAddress', { nodeId, incarnation: int64, host: string, port: int32 }, 0, elastic),
   /** A step of a node's departure (`departures.ts`). `state` is `active`, `draining`, `lost` or `removed`. */
   setNodeState: row(
     47,

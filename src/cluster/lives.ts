@@ -15,6 +15,7 @@ import { leaderEpochsOfLife } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
 import { done, type Outcome, refused } from './outcome.ts'
+import { forgetPeerAddresses } from './peer-records.ts'
 
 /** For each era: more than any cluster gives out between a copy of its metadata and the loss of its disks. */
 const skippedIds = 1_000_000
@@ -95,6 +96,7 @@ export function beginLife(
   metadata.era = era
   metadata.nextSegmentId += skippedIds
   metadata.nextProducerId += skippedIds
+  forgetPeerAddresses(metadata)
   metadata.changeAllPartitions(one => ({ ...one, leaderEpoch: leaderEpochInLife(one.leaderEpoch, from, era, least) }))
   return done()
 }

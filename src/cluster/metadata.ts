@@ -42,6 +42,7 @@ import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-cha
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { rollOneCopy } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
 import { SecurityState } from './security-state.ts'
 import { StateChecksum } from './state-checksum.ts'
@@ -110,6 +111,8 @@ export class Metadata {
   readonly removedNodes = new Map<NodeId, number>()
   /** Disks that the cluster went on without: they may hold another history, and never take part again. */
   readonly lostDisks = new Set<DiskId>()
+  /** Given ids and inter-node addresses (`peer-records.ts`). */
+  readonly peers = new Map<NodeId, PeerRecord>()
   readonly topics = new Map<TopicId, Topic>()
   /** Topics that are not being deleted. */
   readonly byName = new Map<string, TopicId>()
@@ -306,6 +309,10 @@ export class Metadata {
         return registerNode(this, command, requestId)
       case 'setNodeUp':
         return setNodeUp(this, command)
+      case 'takeNodeId':
+        return takeNodeId(this, command)
+      case 'setPeerAddress':
+        return setPeerAddress(this, command)
       case 'removeNode':
         return removeNode(this, command)
       case 'setNodeState':

@@ -60,6 +60,9 @@ export const topicConfigs = array(struct({ name: string, value: string }))
 /** Where clients and peers reach a node: `name` is the listener's. */
 export const nodeAddress = struct({ name: string, host: string, port: int32 })
 
+/** Where other nodes reach a node. */
+export const peerAddress = struct({ nodeId, host: string, port: int32 })
+
 /** What is kept of a password. */
 export const scramKeys = { salt: bytes, iterations: int32, storedKey: bytes, serverKey: bytes }
 

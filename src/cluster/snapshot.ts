@@ -176,6 +176,7 @@ export const metadataState = message({
     lostDisks: tagged(0, 3, array(diskId), []),
     brokerConfigsVersion: tagged(1, 3, int64, 0),
     brokerConfigs: tagged(2, 3, array(struct({ scope: int32, configs: topicConfigs })), []),
+    peers: tagged(3, 3, array(struct({ id: nodeId, diskId, host: string, port: int32 })), []),
     journals: tagged(10, 3, array(journalTable), []),
   },
 })
@@ -322,6 +323,7 @@ function draftOf(metadata: Metadata): StateDraft {
     condemned: [...metadata.condemned].map(([key, applied]) => ({ key, applied })),
     ...draftOfSecurity(metadata.security),
     lostDisks: [...metadata.lostDisks],
+    peers: [...metadata.peers].map(([id, record]) => ({ id, ...record })),
     journals: [...metadata.journals.records.values()],
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
@@ -345,6 +347,7 @@ function restore(state: Decoded): Metadata {
   metadata.nextProducerId = state.nextProducerId
   for (const { id, ...node } of state.nodes) metadata.nodes.set(id, node)
   for (const { id, incarnation } of state.removedNodes) metadata.removedNodes.set(id, incarnation)
+  for (const { id, ...record } of state.peers) metadata.peers.set(id, record)
   for (const lost of state.lostDisks) metadata.lostDisks.add(lost)
   for (const journal of state.journals) metadata.journals.records.set(journal.id, journal)
   for (const topic of state.topics) metadata.putTopic(topic)
@@ -407,7 +410,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
   const counters = { featureLevel: 1, applied: outcomes.length, nextSegmentId, nextProducerId }
   const store = { storeUrl: '', era: 0, restoredFrom: 0 as SegmentId, condemned: [], users: [], acls: [], quotas: [] }
   const members = { nodes: file.nodes, removedNodes: [], lostDisks: [], brokerConfigsVersion: 0, brokerConfigs: [] }
-  return restore({ ...counters, ...store, ...members, journals: [], topics: topics.map(toTopic), outcomes })
+  return restore({ ...counters, ...store, ...members, peers: [], journals: [], topics: topics.map(toTopic), outcomes })
 }
 
 function toTopic(row: StateBody['topics'][number]): Topic {

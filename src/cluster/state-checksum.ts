@@ -88,6 +88,9 @@ function digestOfCounters(metadata: Metadata): number {
     for (const { name, host, port } of node.addresses) digest = mix(mixText(mixText(digest, name), host), port)
   }
   for (const [nodeId, incarnation] of metadata.removedNodes) digest = mix(mix(digest, nodeId), incarnation)
+  for (const [nodeId, { diskId, host, port }] of metadata.peers) {
+    digest = mixText(mixText(mixAll(digest, [nodeId, port]), diskId), host)
+  }
   for (const diskId of metadata.lostDisks) digest = mixText(digest, diskId)
   for (const journal of metadata.journals.records.values()) digest = mix(digest, digestOfJournal(journal))
   const { version, scopes } = metadata.brokerConfigs

@@ -1,0 +1,64 @@
+/**
+ * What the metadata knows of a node apart from its registration: the disk that was given its id, and where other nodes reach it.
+ * A record is made before a joining node registers, and stays after the node is removed.
+ */
+import type { DiskId, NodeId } from '../base/ids.ts'
+import { anyNode } from '../wire/peer-join.ts'
+import type { CommandOf } from './commands.ts'
+import { noDisk } from './losses.ts'
+import type { Metadata } from './metadata.ts'
+import { done, type Outcome, type Refused, refused } from './outcome.ts'
+
+export interface PeerRecord {
+  /** The disk that last took this id; `noDisk` for a founder. */
+  readonly diskId: DiskId
+  /** Empty where the address is not known. */
+  readonly host: string
+  readonly port: number
+}
+
+const nodeIdMax = 2 ** 31 - 1
+const noRecord: PeerRecord = { diskId: noDisk, host: '', port: 0 }
+
+/** The outcome is the id. A disk that asks again gets the same one; only an operator can have an id used for a second disk. */
+export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>): Outcome {
+  const { diskId, wanted, known } = command
+  const { peers, nodes, removedNodes } = metadata
+  const refusal = whyNoId(metadata, diskId, wanted)
+  if (refusal !== null) return refusal
+  const given = [...peers].find(([, record]) => record.diskId === diskId)?.[0]
+  // Founders that have never registered are in `known` only.
+  const used = [...nodes.keys(), ...removedNodes.keys(), ...peers.keys(), ...known.map(({ nodeId }) => nodeId)]
+  const nodeId = wanted === anyNode ? (given ?? ((Math.max(0, ...used) + 1) as NodeId)) : wanted
+  if (nodeId > nodeIdMax) return refused('INVALID', 'the highest node id is in use; choose a free one with --node-id')
+  // A founder that is down cannot record its own address, and the new node has no other way to learn it.
+  for (const { nodeId, host, port } of known) {
+    if (!peers.has(nodeId) && !removedNodes.has(nodeId)) peers.set(nodeId, { ...noRecord, host, port })
+  }
+  if (given !== undefined && given !== nodeId) peers.set(given, noRecord)
+  peers.set(nodeId, { ...(peers.get(nodeId) ?? noRecord), diskId })
+  return done(nodeId)
+}
+
+/** Null where the disk may have the id `wanted`, or a new one. */
+export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: NodeId): Refused | null {
+  if (diskId === noDisk || wanted < anyNode) return refused('INVALID', 'a disk and a node have ids')
+  if (lostDisks.has(diskId)) return refused('INVALID', 'the cluster has given up this data directory; empty it')
+  const node = nodes.get(wanted)
+  return node?.isUp === true && node.diskId !== diskId ? refused('EXISTS', `node ${wanted} is up`) : null
+}
+
+/** Only the process that is registered says where its node is. */
+export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAddress'>): Outcome {
+  const { nodeId, incarnation, host, port } = command
+  const node = metadata.nodes.get(nodeId)
+  if (node === undefined) return refused('UNKNOWN', 'there is no such node')
+  if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
+  metadata.peers.set(nodeId, { ...(metadata.peers.get(nodeId) ?? noRecord), host, port })
+  return done()
+}
+
+/** A cluster that was restored beside the original must not connect to the original's nodes. Running nodes record theirs again. */
+export function forgetPeerAddresses({ peers }: Metadata): void {
+  for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord, diskId })
+}
