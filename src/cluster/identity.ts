@@ -19,6 +19,11 @@ export const sameEra = 0
 /** Of `segmentIdBefore`: nobody has looked yet. */
 const unknownId = -1
 
+/** Of `statelessEra`: the directory of an ordinary node. */
+export const notStateless = 0
+/** Of `statelessEra`: the directory is being emptied. */
+export const discardedEra = -1
+
 export const identityTable = message({
   name: 'Identity',
   ...onDisk,
@@ -47,6 +52,8 @@ export const identityTable = message({
      * start: later ones may know of the life that somebody has begun.
      */
     segmentIdBefore: tagged(4, 0, int64, unknownId),
+    /** The era in which a stateless node got this directory. It is emptied when the object store has a later one. */
+    statelessEra: tagged(14, 0, int64, notStateless),
   },
 })
 
@@ -102,6 +109,7 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
     isGuest: false,
     wasStopped: false,
     isOlder: false,
+    statelessEra: notStateless,
     ...inLife,
   }
 }

@@ -7,11 +7,11 @@
  */
 import type { BufferPool } from '../base/buffer-pool.ts'
 import { TidelogError } from '../base/errors.ts'
-import type { NodeId } from '../base/ids.ts'
+import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeOf, sliceRope } from '../base/rope.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Clock } from '../io/clock.ts'
-import type { Calls, Channel, Network } from '../io/network.ts'
+import type { Calls, Channel, Neighbor, Neighbors, Network, StatelessFacts } from '../io/network.ts'
 import { type ArrivedFrame, frameLengthBytes } from '../wire/frame.ts'
 import { peerVersions } from '../wire/kinds.ts'
 import { readPeerFrame } from '../wire/peer.ts'
@@ -54,7 +54,7 @@ export class Links {
   /** Where frames lie on their way, as those of sockets do; null: each in memory of its own. */
   readonly memory: BufferPool | null
   /** The nodes that the cluster begins with. */
-  readonly #founders: readonly NodeId[]
+  readonly founders: readonly NodeId[]
   readonly #nodeIds: Set<NodeId>
   readonly #links = new Map<NodeId, Link>()
   /** Nodes of different sides do not reach each other. */
@@ -63,7 +63,7 @@ export class Links {
   #separated: readonly NodeId[] = []
 
   constructor(nodeIds: readonly NodeId[], carry: Carry, memory: BufferPool | null = null) {
-    this.#founders = nodeIds
+    this.founders = nodeIds
     this.#nodeIds = new Set(nodeIds)
     this.carry = carry
     this.memory = memory
@@ -76,7 +76,7 @@ export class Links {
 
   /** For one life of a node, which need not be a founder. */
   linkOf(nodeId: NodeId, clock: Clock): Link {
-    const others = this.#founders.filter(other => other !== nodeId)
+    const others = this.founders.filter(other => other !== nodeId)
     this.#nodeIds.add(nodeId)
     const link = new Link(this, nodeId, others, clock)
     this.#links.set(nodeId, link)
@@ -110,7 +110,7 @@ export class Links {
   }
 }
 
-export class Link implements Network<PeerMessage>, Calls {
+export class Link implements Network<PeerMessage>, Calls, Neighbors {
   /** The other founders; in no place that anybody could connect to. */
   readonly addresses: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]
   /** Never: these nodes all know each other. */
@@ -121,6 +121,10 @@ export class Link implements Network<PeerMessage>, Calls {
   readonly #connections = new Map<NodeId, Connection>()
   /** Null until it is opened, and once it is closed. */
   #self: Self | null = null
+  /** Null unless the node is stateless, and runs. */
+  #stateless: StatelessFacts | null = null
+  #clusterId: TopicId | null = null
+  #lostDisks: readonly DiskId[] = []
 
   constructor(links: Links, nodeId: NodeId, others: readonly NodeId[], clock: Clock) {
     this.#links = links
@@ -129,7 +133,37 @@ export class Link implements Network<PeerMessage>, Calls {
     this.addresses = others.map(other => ({ nodeId: other, host: 'here', port: 0 }))
   }
 
-  open(self: Omit<Peer, 'nodeId'>, listener: LinkListener, answerCall: AnswerLinkCall): void {
+  get founders(): readonly NodeId[] {
+    return this.#links.founders
+  }
+
+  describe(facts: StatelessFacts): void {
+    this.#stateless = facts
+  }
+
+  refuseDisks(diskIds: ReadonlySet<DiskId>): void {
+    this.#lostDisks = [...diskIds]
+  }
+
+  async survey(): Promise<readonly Neighbor[]> {
+    return this.heard()
+  }
+
+  heard(): readonly Neighbor[] {
+    return [...this.#links.nodeIds].flatMap(nodeId => {
+      const other = this.#links.at(nodeId)
+      if (other === undefined || other === this || other.#stateless === null) return []
+      const neighbor = { nodeId, clusterId: other.#clusterId, stateless: other.#stateless, lostDisks: other.#lostDisks }
+      return this.#links.areTogether(this.nodeId, nodeId) ? [neighbor] : []
+    })
+  }
+
+  open(
+    self: Omit<Peer, 'nodeId'> & { readonly clusterId?: TopicId },
+    listener: LinkListener,
+    answerCall: AnswerLinkCall,
+  ): void {
+    this.#clusterId = self.clusterId ?? null
     this.#disconnect()
     const { diskId, incarnation } = self
     this.#self = { peer: { nodeId: this.nodeId, diskId, incarnation }, listener, answerCall }
@@ -138,6 +172,7 @@ export class Link implements Network<PeerMessage>, Calls {
 
   async close(): Promise<void> {
     this.#self = null
+    this.#stateless = null
     this.#disconnect()
   }
 
@@ -150,6 +185,7 @@ export class Link implements Network<PeerMessage>, Calls {
         other !== undefined &&
         this.#self !== null &&
         other.self !== null &&
+        other.#stateless?.era === this.#stateless?.era &&
         this.#links.areTogether(this.nodeId, nodeId)
       const connection = this.#connections.get(nodeId)
       if (!canReach) this.#leave(nodeId)

@@ -15,6 +15,7 @@
  */
 import { type DiskId, type NodeId, noTopicId, type TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
+import { type StatelessFacts, statelessPhases } from '../io/network.ts'
 import { readBody, writeBody } from './compile.ts'
 import { peerVersions } from './kinds.ts'
 import {
@@ -62,6 +63,8 @@ export const refusals = [
   'not ready',
   /** The cluster has given up the disk of one of the two. */
   'lost disk',
+  /** Only one of the two is stateless. */
+  'other mode',
 ] as const
 export type Refusal = Exclude<(typeof refusals)[number], 'none'>
 
@@ -82,6 +85,8 @@ export interface NodeFacts {
   readonly lostDisks: readonly DiskId[]
   /** Where other nodes reach it, by its own settings. Null: its release does not say. */
   readonly address: { readonly host: string; readonly port: number } | null
+  /** Left out for an ordinary node. */
+  readonly stateless?: StatelessFacts
 }
 
 /** The cluster's secret, for those who have it. */
@@ -142,6 +147,9 @@ const facts = struct({
   lostDisks: tagged(0, 0, array(uuid as unknown as Type<DiskId>), []),
   host: tagged(1, 0, string, ''),
   port: tagged(2, 0, int32, 0),
+  era: tagged(14, 0, int64, -1),
+  phase: tagged(15, 0, int8, 0),
+  isOverdue: tagged(16, 0, bool, false),
 })
 
 const introduction = { magic: uint32, from: int16, to: int16, facts, hasSecret: bool, nonce: bytes }
@@ -273,14 +281,25 @@ function introduce({ self, secret, nonce }: Introduction) {
   const [featureFrom, featureTo] = featureLevels
   const row = { clusterId: clusterId ?? noTopicId, nodeId, diskId: toUuid(diskId), incarnation, members }
   const facts = { ...row, featureFrom, featureTo, lostDisks, host: address?.host ?? '', port: address?.port ?? 0 }
-  return { magic, from: peerVersions[0], to: peerVersions[1], facts, hasSecret: secret !== null, nonce }
+  const { era = -1, phase = 'empty', isOverdue = false } = self.stateless ?? {}
+  const stateless = { era, phase: statelessPhases.indexOf(phase), isOverdue }
+  return {
+    magic,
+    from: peerVersions[0],
+    to: peerVersions[1],
+    facts: { ...facts, ...stateless },
+    hasSecret: secret !== null,
+    nonce,
+  }
 }
 
 const toUuid = (id: DiskId | null) => (id ?? noTopicId) as string as TopicId
 
-function toFacts({ clusterId, diskId, featureFrom, featureTo, host, port, ...rest }: Hello['facts']): NodeFacts {
+function toFacts(row: Hello['facts']): NodeFacts {
+  const { clusterId, diskId, featureFrom, featureTo, host, port, era, phase, isOverdue, ...rest } = row
   return {
     ...rest,
+    ...(era >= 0 && { stateless: { era, phase: statelessPhases[phase] ?? 'fenced', isOverdue } }),
     clusterId: clusterId === noTopicId ? null : clusterId,
     diskId: diskId === noTopicId ? null : (diskId as string as DiskId),
     featureLevels: [featureFrom, featureTo],

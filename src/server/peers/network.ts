@@ -16,7 +16,7 @@ import type { Rope } from '../../base/rope.ts'
 import type { Peer } from '../../chain/messages.ts'
 import { elastic } from '../../cluster/commands.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import type { Calls, Channel, Network } from '../../io/network.ts'
+import type { Calls, Channel, Network, StatelessFacts } from '../../io/network.ts'
 import type { Random } from '../../io/random.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -74,7 +74,7 @@ export interface PeerParts {
    * Who this node is, as far as its disk or its start says it. Known before anybody can ask: nodes with empty directories that hear of one
    * more found a cluster of their own.
    */
-  readonly self?: Partial<PeerIdentity> | undefined
+  readonly self?: Partial<PeerIdentity & Pick<NodeFacts, 'stateless'>> | undefined
   readonly transport?: PeerTransport | undefined
   readonly timing?: Partial<PeerTiming>
   /** For large frames; each process has one. */
@@ -148,6 +148,10 @@ export interface Joiner {
 }
 
 const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts) => diskId !== null && lostDisks.includes(diskId)
+
+const isSameNode = (a: NodeFacts, b: NodeFacts) =>
+  a.stateless?.era === b.stateless?.era &&
+  (Object.keys(a) as (keyof NodeFacts)[]).every(name => name === 'stateless' || a[name] === b[name])
 
 export class Peers implements Network<PeerMessage>, Calls {
   /** Somebody was told who this node is, and is somebody of the cluster, or may be. */
@@ -250,6 +254,10 @@ export class Peers implements Network<PeerMessage>, Calls {
   /** Says from now on who this node is: its identity is durable. */
   introduce({ clusterId, diskId, incarnation }: PeerIdentity): void {
     this.#facts = { ...this.#facts, clusterId, diskId, incarnation }
+  }
+
+  describe(stateless: StatelessFacts): void {
+    this.#facts = { ...this.#facts, stateless }
   }
 
   /** Nodes with these disks are refused from now on, and told why. */
@@ -551,7 +559,8 @@ export class Peers implements Network<PeerMessage>, Calls {
       secret: this.#secret,
       nonce: this.#parts.random.bytes(nonceBytes),
       judge: (peer, channel) => this.#judge(peer, channel),
-      isCurrent: () => self === this.#facts,
+      // The phase of a stateless node is only a hint, and changes too often to repeat handshakes for it.
+      isCurrent: () => isSameNode(self, this.#facts),
     }
   }
 
@@ -559,6 +568,10 @@ export class Peers implements Network<PeerMessage>, Calls {
     const { clusterId, nodeId, diskId } = peer
     // Of the two sides of a join, the one without a cluster has nothing to judge by.
     if (channel === 'join' && clusterId !== null && this.#facts.clusterId === null) return null
+    const [era, ownEra] = [peer.stateless?.era, this.#facts.stateless?.era]
+    if (channel !== 'ask' && (era === undefined) !== (ownEra === undefined)) return 'other mode'
+    // The node of the earlier era empties its directory, and comes back.
+    if (channel !== 'ask' && era !== ownEra) return 'not ready'
     if (channel === 'join' && this.onJoin === null) return 'not ready'
     if (nodeId === this.#facts.nodeId) return 'id in use'
     if (channel === 'join') return this.#judgeRival(peer)

@@ -41,6 +41,8 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
       return peer?.diskId != null && self.lostDisks.includes(peer.diskId)
         ? `${other} is refused: it was removed, or \`tidelog cluster recover\` gave up its data directory; empty that directory and start the node again`
         : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; empty the directory and start this node again`
+    case 'other mode':
+      return `of this node and ${other} only one is stateless: start all nodes of a cluster with --stateless, or none`
     case 'not ready':
       return `${other} has no cluster yet`
   }
