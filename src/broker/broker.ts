@@ -94,6 +94,7 @@ import { writeTxnMarkers } from './handlers/write-txn-markers.ts'
 import { backupHandlers } from './internal/backups.ts'
 import { stagingHandlers } from './internal/compaction.ts'
 import { giveUpHandler } from './internal/give-up.ts'
+import { listNodesHandler } from './internal/list-nodes.ts'
 import { nodeHealthHandler } from './internal/node-health.ts'
 import { recoverHandler, surveyHandler } from './internal/recover.ts'
 import { repairHandlers } from './internal/repair.ts'
@@ -303,6 +304,7 @@ export class Broker implements AsyncDisposable {
     }
     const forTools = [
       giveUpHandler,
+      listNodesHandler,
       sweepHandler(() => storage.sweeping?.() ?? null),
       recoverHandler(storage.recovery, forwarder),
     ]

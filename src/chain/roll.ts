@@ -52,6 +52,7 @@ import {
   isFrozen,
   letGo,
   ownCopy,
+  probe,
   probeLost,
   sendCarried,
   shortError,
@@ -407,6 +408,10 @@ export function startWriting(turn: Turn, writer: Writer): void {
   writer.phase = 'writing'
   endAsking(turn, writer)
   takeUp(turn, writer)
+  // One of the replicas compacts the partition, and needs the producers for that even if no batch comes.
+  const record = segmentRecord(turn.chain, writer.partition, writer.segment)
+  if (record === undefined || !writesToCache(record) || writer.next > writer.base) return
+  for (const progress of writer.replicas) if (progress.state === 'live') probe(turn, writer, progress)
 }
 
 function endAsking({ chain }: Turn, { before, segment }: Writer): void {

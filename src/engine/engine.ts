@@ -378,8 +378,8 @@ export class Engine implements Storage, AsyncDisposable {
     const nodes = [...this.node.metadata.nodes]
     return nodes
       .sort(([a], [b]) => a - b)
-      .map(([nodeId, { isUp, diskId, incarnation, rack, addresses }]) => {
-        return { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, addresses }
+      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses }]) => {
+        return { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, role, addresses }
       })
   }
 

@@ -2,9 +2,11 @@
  * What lies behind the doors: the storage engine on a disk, and the broker on the engine. Opened in that order, closed in the
  * reverse. Who listens in front is `server.ts`' matter, or that of a program with the broker inside.
  */
+
 import { asError, isDiskFull, TidelogError } from '../base/errors.ts'
 import { Broker, type BrokerOptions, type RequestFacts } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
+import type { NodeRole } from '../cluster/record-tables.ts'
 import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
 import { isFatal } from '../engine/api/faults.ts'
@@ -33,6 +35,7 @@ export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   readonly onUsersGone?: () => void
   /** The node's place among others; left out for a node by itself. */
   readonly cluster?: ClusterPlace
+  readonly role?: NodeRole | undefined
 }
 
 export class Backend implements AsyncDisposable {
@@ -174,6 +177,7 @@ async function openEngine(options: BackendOptions, onEvent: (event: BrokerEvent)
             network: cluster.peers,
             nodeIds: () => cluster.peers.addresses.map(({ nodeId }) => nodeId),
             rack: configs.settings.rack ?? '',
+            role: options.role,
             settings: cluster.settings ?? nodeSettings,
           }),
     )

@@ -2,6 +2,7 @@
  * What people and monitors are shown of the broker: topics, groups, how far groups are behind. It only looks, and only at what
  * the principal may see; what it costs is bounded by its caller.
  */
+
 import { noTopicId, type Offset } from '../../base/ids.ts'
 import { type ShownMetrics, shownMetrics } from '../../config/shown-metrics.ts'
 import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-prices.ts'
@@ -16,6 +17,7 @@ import { type ConfigSource, describeTopicConfigs } from '../admin/described-conf
 import type { LookUps, RecordTimes } from '../records/record-times.ts'
 import type { BrokerParts } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
+import { storageNodeCount } from '../request/replica-placement.ts'
 import type { ClusterRouting } from './cluster-routing.ts'
 import {
   decodeView,
@@ -70,7 +72,7 @@ export class Overview {
 
   /** In order of name. */
   configsOf(topic: Topic): ReadonlyMap<string, TopicConfig> {
-    const described = describeTopicConfigs(this.#parts.configs, topic, this.#parts.storage.nodes().length)
+    const described = describeTopicConfigs(this.#parts.configs, topic, storageNodeCount(this.#parts.storage))
     return new Map(described.map(({ name, value, source }) => [name, { value, source: sourceNames[source] }]))
   }
 

@@ -5,6 +5,7 @@
  * -1 partitions or replicas stand for the broker's defaults, or for a manual assignment. 5+ answers with the topic's
  * configs, 7+ with its id.
  */
+
 import type { TopicId } from '../../base/ids.ts'
 import { checkTopicConfigs, conflictIn } from '../../config/configs.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -24,6 +25,7 @@ import {
   assignmentsOf,
   factorProblem,
   replicationFactorDefault,
+  storageNodeCount,
 } from '../request/replica-placement.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 import { alreadyExists, NewNames } from '../request/topic-creation.ts'
@@ -175,7 +177,7 @@ function detailsOf(spec: TopicSpec, { parts, principal }: RequestContext): Parti
   return {
     numPartitions: spec.partitions,
     replicationFactor: spec.replicationFactor,
-    configs: describeTopicConfigs(parts.configs, spec, parts.storage.nodes().length).map(config => ({
+    configs: describeTopicConfigs(parts.configs, spec, storageNodeCount(parts.storage)).map(config => ({
       name: config.name,
       value: config.value,
       readOnly: config.readOnly,

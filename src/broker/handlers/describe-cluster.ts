@@ -11,7 +11,7 @@ import { operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { clusterOperations } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { endpointOf } from '../request/nodes.ts'
+import { controllerSeenBy, endpointOf } from '../request/nodes.ts'
 
 const endpointTypes = { brokers: 1, controllers: 2 } as const
 
@@ -31,7 +31,7 @@ export const describeCluster = handler({
       throttleTimeMs: 0,
       errorCode: kafkaErrors.NONE,
       clusterId: storage.clusterId,
-      controllerId: storage.quorum().leaderId,
+      controllerId: controllerSeenBy(context),
       brokers: brokers(context, request.includeFencedBrokers),
       clusterAuthorizedOperations: includeClusterAuthorizedOperations
         ? clusterOperations(access, context.principal)
@@ -44,7 +44,7 @@ export const describeCluster = handler({
 
 function brokers(context: RequestContext, withFenced: boolean) {
   return context.parts.storage.nodes().flatMap(node => {
-    const endpoint = node.isUp || withFenced ? endpointOf(node, context) : null
+    const endpoint = node.role !== 'storage' && (node.isUp || withFenced) ? endpointOf(node, context) : null
     if (endpoint === null) return []
     const { nodeId: brokerId, ...rest } = endpoint
     return [{ brokerId, ...rest, isFenced: !node.isUp }]

@@ -29,7 +29,7 @@ import {
 } from '../admin/described-configs.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { replicationFactorDefault } from '../request/replica-placement.ts'
+import { replicationFactorDefault, storageNodeCount } from '../request/replica-placement.ts'
 
 type Asked = DescribeConfigsRequest['resources'][number]
 type Result = DescribeConfigsResponse['results'][number]
@@ -89,7 +89,7 @@ function configsOf(
   const { configs } = context.parts
   if (type === resourceTypes.topic) {
     const topic = findNamedTopic(context, name)
-    return 'error' in topic ? topic : describeTopicConfigs(configs, topic, context.parts.storage.nodes().length)
+    return 'error' in topic ? topic : describeTopicConfigs(configs, topic, storageNodeCount(context.parts.storage))
   }
   if (type === resourceTypes.broker) {
     if (name === '') return describeClusterConfigs(configs)

@@ -90,9 +90,11 @@ function outcomeAtOnce(
     return { error: leader >= 0 ? 'ELECTION_NOT_NEEDED' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE', message: null }
   }
   const [preferred] = replicas
-  if (leader === preferred) return { error: 'ELECTION_NOT_NEEDED', message: null }
+  // A storage node never leads, so no broker is preferred there.
+  const isOnStorage = storage.nodes().some(({ nodeId, role }) => nodeId === preferred && role === 'storage')
+  if (leader === preferred || (isOnStorage && leader >= 0)) return { error: 'ELECTION_NOT_NEEDED', message: null }
   const isAlive = storage.nodes().some(({ nodeId, isUp }) => nodeId === preferred && isUp)
-  const canLead = isAlive && preferred !== undefined && inSyncReplicas.includes(preferred)
+  const canLead = isAlive && !isOnStorage && preferred !== undefined && inSyncReplicas.includes(preferred)
   return canLead ? null : { error: 'PREFERRED_LEADER_NOT_AVAILABLE', message: null }
 }
 

@@ -19,7 +19,7 @@ import { tellOfMade } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic, partitionDescriber } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
-import { nodesSeenBy } from '../request/nodes.ts'
+import { controllerSeenBy, nodesSeenBy } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 import { NewNames } from '../request/topic-creation.ts'
 
@@ -61,7 +61,7 @@ function clusterPart(request: MetadataRequest, context: RequestContext) {
   return {
     brokers: nodesSeenBy(context),
     clusterId: storage.clusterId,
-    controllerId: storage.quorum().leaderId,
+    controllerId: controllerSeenBy(context),
     clusterAuthorizedOperations: operations,
   }
 }

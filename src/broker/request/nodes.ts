@@ -1,5 +1,6 @@
-/** The nodes as a client sees them: those that are up, each at the address of the listener by which the client came. */
+/** The nodes as a client sees them: the brokers that are up, each at the address of the listener by which the client came. */
 import type { NodeId } from '../../base/ids.ts'
+import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import type { ClusterNode } from '../../engine/api/storage.ts'
 import type { RequestContext } from './context.ts'
@@ -14,13 +15,26 @@ export interface NodeEndpoint {
 type Asker = Pick<RequestContext, 'parts' | 'connection'>
 
 export function nodesSeenBy(asker: Asker): readonly NodeEndpoint[] {
-  return asker.parts.storage.nodes().flatMap(node => (node.isUp ? (endpointOf(node, asker) ?? []) : []))
+  return asker.parts.storage
+    .nodes()
+    .flatMap(node => (node.isUp && hasBrokerRole(node) ? (endpointOf(node, asker) ?? []) : []))
 }
 
 /** One of those; null where the client could not reach it. */
 export function nodeSeenBy(asker: Asker, nodeId: NodeId): NodeEndpoint | null {
   const node = asker.parts.storage.nodes().find(each => each.nodeId === nodeId)
   return node?.isUp === true ? endpointOf(node, asker) : null
+}
+
+/**
+ * The controller as clients are told it. They send requests there, so it must be a broker: one stands in for a storage node that leads the
+ * metadata quorum. Every node accepts those requests.
+ */
+export function controllerSeenBy({ parts: { storage } }: Pick<Asker, 'parts'>): NodeId {
+  const { leaderId } = storage.quorum()
+  const nodes = storage.nodes()
+  if (nodes.find(({ nodeId }) => nodeId === leaderId)?.role !== 'storage') return leaderId
+  return nodes.find(node => node.isUp && hasBrokerRole(node))?.nodeId ?? (-1 as NodeId)
 }
 
 /** Null for a node that has no such listener. */

@@ -1,23 +1,31 @@
 /** How many replicas partitions get, and on which nodes: what clients ask for, held against the nodes that there are. */
 import type { NodeId } from '../../base/ids.ts'
+import { hasStorageRole } from '../../cluster/eligibility.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
 import type { BrokerParts } from './context.ts'
 
 /** Nobody asked for it: as many as there are nodes, up to this. */
 const factorDefaultMax = 3
 
+/** The nodes that may hold replicas, up or not. */
+export const storageNodeCount = (storage: Pick<Storage, 'nodes'>): number =>
+  storage.nodes().filter(hasStorageRole).length
+
 /** Of topics made without one. Nodes that are down count: their copies follow when they are back. */
 export function replicationFactorDefault({ configs, storage }: Pick<BrokerParts, 'configs' | 'storage'>): number {
   const isSet = configs.given.has('default.replication.factor')
-  return isSet ? configs.settings.replicationFactorDefault : Math.min(factorDefaultMax, storage.nodes().length)
+  return isSet
+    ? configs.settings.replicationFactorDefault
+    : Math.min(factorDefaultMax, Math.max(1, storageNodeCount(storage)))
 }
 
 /** Why there cannot be so many replicas, in Kafka's words; null when there can. */
 export function factorProblem(storage: Storage, factor: number): string | null {
   if (factor < 1) return 'Replication factor must be larger than 0, or -1 to use the default value.'
-  const nodes = storage.nodes().length
+  const nodes = storageNodeCount(storage)
   if (factor <= nodes) return null
-  const why = `The target replication factor of ${factor} cannot be reached because only ${nodes} broker(s) are registered.`
+  const which = nodes === storage.nodes().length ? 'broker(s)' : 'node(s) with the storage role'
+  const why = `The target replication factor of ${factor} cannot be reached because only ${nodes} ${which} are registered.`
   return `Unable to replicate the partition ${factor} time(s): ${why}`
 }
 
@@ -25,6 +33,8 @@ export function factorProblem(storage: Storage, factor: number): string | null {
 export function assignmentProblem(storage: Storage, nodeIds: readonly number[]): string | null {
   if (nodeIds.length === 0) return 'is empty.'
   if (new Set(nodeIds).size !== nodeIds.length) return 'names a node twice.'
+  const broker = storage.nodes().find(node => !hasStorageRole(node) && nodeIds.includes(node.nodeId))
+  if (broker !== undefined) return `names node ${broker.nodeId}, which lacks the storage role.`
   const known = new Set<number>(storage.nodes().map(({ nodeId }) => nodeId))
   return nodeIds.every(id => known.has(id)) ? null : 'names a node that does not exist.'
 }

@@ -14,6 +14,8 @@ interface ShownNode {
   readonly controller: boolean
   readonly voter: boolean
   readonly rack: string | null
+  /** Left out by older releases. */
+  readonly roles?: readonly string[]
   readonly doors: { readonly kafka?: string | null; readonly http?: string | null }
   readonly leads: number
   readonly copies: number
@@ -98,11 +100,13 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
 }
 
 function nodeTable(nodes: readonly ShownNode[]): string {
+  const hasRoles = nodes.some(({ roles }) => roles?.length === 1)
   return tableOf<ShownNode>(
     [
       { title: 'node', of: ({ id }) => id, right: true },
       { title: 'state', of: ({ up }) => (up ? 'up' : 'down') },
       { title: 'role', of: ({ controller, voter }) => (controller ? 'leader' : voter ? 'voter' : 'learner') },
+      ...(hasRoles ? [{ title: 'serves as', of: ({ roles }: ShownNode) => roles?.join(',') ?? null }] : []),
       { title: 'leads', of: ({ leads }) => leads, right: true },
       { title: 'copies', of: ({ copies }) => copies, right: true },
       { title: 'behind', of: ({ behind }) => behind, right: true },

@@ -3,6 +3,7 @@ import { exitCodes } from '../../base/errors.ts'
 import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { allNodes } from '../client/all-nodes.ts'
 import { withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -35,6 +36,9 @@ export async function sweepStore(flags: BrokerFlags & OutputFlags & { readonly y
 /** Of the cluster's metadata: it sweeps. */
 async function leaderOf({ brokers }: BrokerFlags): Promise<Address> {
   const given = parseBrokers(brokers)
+  const all = await allNodes(given)
+  const controller = all?.nodes.find(({ nodeId }) => nodeId === all.controllerId)
+  if (controller !== undefined) return { host: controller.host, port: controller.port }
   for (const address of given) {
     const told = await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })).catch(() => null)
     if (told === null) continue

@@ -1,5 +1,6 @@
 /** `topic config --replication-factor`: says on which nodes the copies of each partition are to lie. The brokers make and remove them. */
 import { exitCodes } from '../../base/errors.ts'
+import { allNodes } from '../client/all-nodes.ts'
 import type { Cluster, TopicFacts } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import { counted, note } from '../terminal/output.ts'
@@ -9,10 +10,15 @@ const acceptMsMax = 30_000
 type Placed = Pick<TopicFacts['partitions'][number], 'partition' | 'replicas'>
 
 export async function replicateTopic(cluster: Cluster, { name, partitions }: TopicFacts, count: number): Promise<void> {
-  const nodes = await attempt('list the brokers', () => cluster.nodeIds())
+  const all = (await allNodes(cluster.addresses))?.nodes
+  const storing = all?.filter(({ role }) => role !== 'broker').map(({ nodeId }) => nodeId)
+  const nodes = storing ?? (await attempt('list the brokers', () => cluster.nodeIds()))
   if (count > nodes.length) {
     const there = nodes.length === 1 ? 'there is one node' : `there are ${nodes.length} nodes`
-    throw new CliError(exitCodes.runtime, `topic ${name} cannot have ${count} replicas: ${there}`)
+    throw new CliError(
+      exitCodes.runtime,
+      `topic ${name} cannot have ${count} replicas: ${there}${nodes.length < (all?.length ?? 0) ? ' with the storage role' : ''}`,
+    )
   }
   const moves = placeCopies(partitions, nodes, count)
   const copies = count === 1 ? 'one replica' : `${count} replicas`

@@ -4,7 +4,9 @@
  *
  * Everything resolves: with a part, or after a bounded wait with an error that clients take for a reason to try again.
  */
+
 import type { NodeId } from '../../base/ids.ts'
+import { hasStorageRole } from '../../cluster/eligibility.ts'
 import { minInsyncConfig } from '../../config/min-insync.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
@@ -214,7 +216,7 @@ export class StateHome<P extends LoadedPart> {
   }
 
   #bounded(replicas: number): number {
-    return Math.min(replicas, this.#parts.storage.nodes().length)
+    return Math.min(replicas, Math.max(1, this.#parts.storage.nodes().filter(hasStorageRole).length))
   }
 
   async #patiently(loading: Promise<string>): Promise<void> {

@@ -12,6 +12,7 @@ const problemCodes = {
   NO_QUORUM: 'failing',
   RECORDS_LOST: 'failing',
   RECORDS_CORRUPT: 'failing',
+  ROLE_MISSING: 'failing',
   NO_LEADER: 'failing',
   RECORDS_OFFLINE: 'failing',
   TOO_FEW_IN_SYNC: 'failing',

@@ -5,6 +5,7 @@
  * Every node tells the same of nodes, topics and leaders, each as far as its metadata has come. A partition's log is asked
  * of its leader, and by consumers of a read replica: what others tell of its offsets may be old.
  */
+
 import type { Backups } from '../../backup/backups.ts'
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import type { Rope } from '../../base/rope.ts'
@@ -12,6 +13,7 @@ import type { PartitionId, SealReason, SegmentState } from '../../chain/segment.
 import type { Command } from '../../cluster/commands.ts'
 import type { NodeAddress } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { Redundancy } from '../../cluster/redundancy.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
@@ -211,6 +213,8 @@ export interface ClusterNode {
   /** Its newest process that is known: each has a higher number than those before. */
   readonly incarnation: number
   readonly rack: string | null
+  /** Left out for both. */
+  readonly role?: NodeRole
   /**
    * Where its listeners are reached, as it registered them. Empty for a node that never had peers: its clients are told the
    * address by which they came.

@@ -2,9 +2,11 @@
  * An engine's part in the health of its cluster: it counts replicas, says what is wrong with the members, writes notes and lost records to
  * the log, and proposes the operator's repairs. `cluster-view.ts` makes the report.
  */
+
 import type { NodeId } from '../../base/ids.ts'
 import { type Command, repairs } from '../../cluster/commands.ts'
 import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
+import { storageNodeIds } from '../../cluster/eligibility.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
@@ -63,7 +65,7 @@ export class ClusterHealth implements Health {
   }
 
   replicasDue({ name, replicationFactor }: Topic): number {
-    const due = Math.min(this.#expected.get(name) ?? 0, this.#parts.node().metadata.nodes.size)
+    const due = Math.min(this.#expected.get(name) ?? 0, storageNodeIds(this.#parts.node().metadata.nodes).length)
     return due > replicationFactor ? due : 0
   }
 

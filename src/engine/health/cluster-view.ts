@@ -4,9 +4,11 @@
  *
  * "Healthy" is a promise: any one node may then be lost, with its disk, and no topic with several replicas loses a record.
  */
+
 import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ackQuorumOf } from '../../chain/segment.ts'
+import { hasBrokerRole, hasStorageRole } from '../../cluster/eligibility.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
 import { type Members, minInsyncOf, unmetMinInsync } from '../../config/min-insync.ts'
 import {
@@ -201,7 +203,8 @@ class Survey {
     this.#affectedMax = affectedMax
     this.counts = new Map(nodes.map(({ nodeId }) => [nodeId, { leads: 0, copies: 0, behind: 0, behindBytes: 0 }]))
     this.#down = new Set(nodes.filter(({ isUp }) => !isUp).map(({ nodeId }) => nodeId))
-    this.#members = { all: nodes.length, live: () => nodes.length - this.#down.size }
+    const storing = nodes.filter(hasStorageRole)
+    this.#members = { all: storing.length, live: () => storing.filter(({ isUp }) => isUp).length }
   }
 
   /** `replicasDue`: a replication factor that the topic is about to be given. */
@@ -209,7 +212,7 @@ class Survey {
     for (const partition of topic.partitions) {
       const wanted = Math.max(partition.redundancy.wanted, replicasDue)
       this.#addPartition(topic, partition, wanted)
-      if (wanted === 1 && this.#nodes.length > 1) this.#withOneReplica.add(topic.name)
+      if (wanted === 1 && this.#members.all > 1) this.#withOneReplica.add(topic.name)
       const isOne = topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1
       if (isOne && wanted >= 3) this.#withMinInsyncOne.add(topic.name)
       if (this.#hasQuorumInOneRack(topic, partition)) this.#withQuorumInOneRack.add(topic.name)
@@ -218,7 +221,7 @@ class Survey {
 
   #hasQuorumInOneRack({ settings }: Topic, { redundancy: { wanted, acknowledging } }: PartitionStore): boolean {
     if (this.#racks.size === 0) return false
-    const quorum = ackQuorumOf(acknowledging.length, minInsyncOf(settings, wanted, this.#nodes.length))
+    const quorum = ackQuorumOf(acknowledging.length, minInsyncOf(settings, wanted, this.#members.all))
     const racks = acknowledging.flatMap(nodeId => this.#racks.get(nodeId) ?? [])
     return quorum > 1 && racks.some(rack => racks.filter(other => other === rack).length >= quorum)
   }
@@ -249,12 +252,12 @@ class Survey {
     for (const nodeId of lack.missing) this.#count(nodeId, 'behind', 1)
     for (const [nodeId, bytes] of redundancy.lacking) this.#count(nodeId, 'behindBytes', bytes)
     this.missingBytes += redundancy.missingBytes
-    const isPlaceable = wanted <= this.#nodes.length
+    const isPlaceable = wanted <= this.#members.all
     if (lack.unplaced > 0) this.#unplaced[isPlaceable ? 'now' : 'forever']++
     if (lack.unplacedOpen > 0 && isPlaceable) this.unplacedOpen++
     this.#addUnreadable(name, partition)
     if (this.affected.length >= this.#affectedMax) return
-    const tooFew = `min.insync.replicas is ${minInsyncOf(settings, wanted, this.#nodes.length)}`
+    const tooFew = `min.insync.replicas is ${minInsyncOf(settings, wanted, this.#members.all)}`
     const missing = lack.missing.filter(nodeId => unreadable === undefined || this.#down.has(nodeId))
     const whys = [
       whyCorrupt(unreadable ?? corrupt?.[0]),
@@ -290,7 +293,10 @@ class Survey {
     const todo = this.#remedies().join('; ')
     say('RECORDS_LOST', lost, `records of which no replica is left${namesText(ranges, lostRanges)}: ${todo}`)
     const { withoutLeader, tooFewInSync } = this.partitions
-    const noLeader = 'no leader, as no node with all of its records is up: clients can neither write nor read there'
+    const lacksBroker = this.#lacks('broker', hasBrokerRole, problems)
+    this.#lacks('storage', hasStorageRole, problems)
+    const without = lacksBroker ? 'no broker' : 'no node with all of its records'
+    const noLeader = `no leader, as ${without} is up: clients can neither write nor read there`
     say('NO_LEADER', withoutLeader, noLeader)
     say('RECORDS_OFFLINE', offline, 'older records that are only on nodes that are down: they cannot be read')
     say('TOO_FEW_IN_SYNC', tooFewInSync, 'fewer in-sync replicas than min.insync.replicas: acks=all is refused there')
@@ -307,8 +313,20 @@ class Survey {
     const { now, forever } = this.#unplaced
     const toCopy = forever > 0 ? '' : toCopyText(this.missingBytes - ofNodes)
     say('COPIES_MISSING', now, `fewer replicas than wanted, and more are being created${toCopy}`)
-    say('TOO_FEW_NODES', forever, `fewer replicas than wanted, as there are ${this.#nodes.length} nodes`)
+    const which = this.#members.all < this.#nodes.length ? ' with the storage role' : ''
+    say('TOO_FEW_NODES', forever, `fewer replicas than wanted, as there are ${this.#members.all} nodes${which}`)
     return problems
+  }
+
+  /** Whether no node that is up has the role, though some node is up. Adds that to `problems`. */
+  #lacks(role: string, hasIt: (node: ClusterNode) => boolean, problems: ClusterProblem[]): boolean {
+    const up = this.#nodes.filter(({ isUp }) => isUp)
+    if (up.length === 0 || up.some(hasIt)) return false
+    problems.push({
+      code: 'ROLE_MISSING',
+      message: `no node with the ${role} role is up: start one with --roles ${role}`,
+    })
+    return true
   }
 
   /** For lost records: sealed segments are given up, and an open one is recovered. */

@@ -256,12 +256,25 @@ async function describeCluster({ see, engine, doors }: Seen) {
     // Who was asked.
     node: self,
     nodes: nodes.map(
-      ({ nodeId, isUp, isController, isVoter, rack, addresses, leads, copies, behind, behindBytes }) => ({
+      ({
+        nodeId,
+        isUp,
+        isController,
+        isVoter,
+        rack,
+        role = 'both',
+        addresses,
+        leads,
+        copies,
+        behind,
+        behindBytes,
+      }) => ({
         id: nodeId,
         up: isUp,
         controller: isController,
         voter: isVoter,
         rack,
+        roles: role === 'both' ? ['broker', 'storage'] : [role],
         doors:
           addresses.length === 0 && nodeId === self
             ? doors()

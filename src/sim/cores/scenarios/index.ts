@@ -23,6 +23,7 @@
  *         new clusters, nodes that leave in good order               comings
  *         partitions that are sent to other nodes                    moves
  *         voters that are replaced, and learners                     voters
+ *         brokers apart from storage nodes                           roles
  *         history that lies in an object store                       archives
  *
  * Where a node's scenarios are named, the interleaving is about a real file system, which simulated nodes of a cluster do not
@@ -45,6 +46,7 @@ import { recoveries } from './recoveries.ts'
 import { removals } from './removals.ts'
 import { retries } from './retries.ts'
 import { rivalries } from './rivals.ts'
+import { roles } from './roles.ts'
 import { silences } from './silences.ts'
 import { sizes } from './sizes.ts'
 import { slownesses } from './slowness.ts'
@@ -77,4 +79,5 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...moves,
   ...voterStories,
   ...archives,
+  roles,
 ]

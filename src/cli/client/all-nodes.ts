@@ -1,0 +1,14 @@
+/** The nodes that are up, including the storage nodes that Metadata leaves out. */
+import { listNodesApi } from '../../broker/internal/list-nodes.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { withBroker } from './broker-ask.ts'
+
+/** Null where no broker tells: it is Kafka or an older release, or an ACL is missing. Metadata is then all that there is. */
+export async function allNodes(addresses: readonly Address[]): Promise<Body<typeof listNodesApi.response> | null> {
+  for (const address of addresses) {
+    const told = await withBroker(address, broker => broker.ask(listNodesApi, 0, {})).catch(() => null)
+    if (told?.errorCode === 0) return told
+  }
+  return null
+}
