@@ -1,13 +1,190 @@
-/** The command by which a node leaves the cluster. */
+/**
+ * The command by which a node leaves the cluster (docs/internals/decisions/0049-a-node-leaves.md).
+ *
+ *     active ⇄ draining ──► removed        when other nodes have all that it holds
+ *     any, while it is down ──► lost ──► removed
+ *
+ * The conditions are checked here, as the command is applied, so they also hold between two operators who act at the same time.
+ */
+import type { NodeId } from '../base/ids.ts'
+import { type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
+import { withArrival } from './assignment.ts'
+import { givenUp } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
-import type { Metadata } from './metadata.ts'
-import { done, type Outcome, refused } from './outcome.ts'
+import { mayStore, mayVote, mayWrite } from './eligibility.ts'
+import { dependsOn, holdingsOf, type SoleRange, soleRanges } from './holdings.ts'
+import { noDisk, recoverPartition } from './losses.ts'
+import type { Metadata, Node } from './metadata.ts'
+import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
-export function setNodeState(metadata: Metadata, { nodeId, state }: CommandOf<'setNodeState'>): Outcome {
-  const node = metadata.nodes.get(nodeId)
-  if (node === undefined) return refused('UNKNOWN', `there is no node ${nodeId}`)
-  if (node.state === 'lost') return refused('INVALID', `node ${nodeId} is lost`)
-  if (state !== 'active' && state !== 'draining') return refused('INVALID', `a node cannot become ${state}`)
-  metadata.nodes.set(nodeId, { ...node, state })
+type Change = CommandOf<'setNodeState'>
+
+/** Items that a refusal names. */
+const namedMax = 5
+
+export function setNodeState(metadata: Metadata, change: Change): Outcome {
+  const refusal = whyNotState(metadata, change)
+  if (refusal !== null) return refusal
+  const { nodeId, state, nowMs = 0 } = change
+  const node = metadata.nodes.get(nodeId) as Node
+  if (state === 'active' || state === 'draining') metadata.nodes.set(nodeId, { ...node, state })
+  else if (state === 'lost') lose(metadata, nodeId, node, nowMs)
+  else remove(metadata, nodeId, node)
+  if (state !== 'active') replaceInAssignments(metadata, nodeId)
   return done()
+}
+
+/** Null if the command would be applied. A proposer asks first, so that a refusal does not raise the feature level. */
+export function whyNotState(metadata: Metadata, { nodeId, state, acceptsDataLoss }: Change): Refused | null {
+  const node = metadata.nodes.get(nodeId)
+  if (node === undefined) {
+    return refused('UNKNOWN', hasLeft(metadata, nodeId) ? `node ${nodeId} was removed` : `there is no node ${nodeId}`)
+  }
+  switch (state) {
+    case 'active':
+    case 'draining':
+      if (node.state === 'lost') return refused('INVALID', `node ${nodeId} is lost: remove it, or start a replacement`)
+      return state === node.state || state === 'active' ? null : whyTooFew(metadata, nodeId)
+    case 'lost':
+      if (node.isUp) return refused('INVALID', `node ${nodeId} is up: drain it, or stop it first`)
+      return acceptsDataLoss === true ? null : whyNotExpendable(metadata, nodeId)
+    case 'removed': {
+      const { open, pending } = holdingsOf(metadata, nodeId)
+      const needed = open.length + pending.length
+      if (needed > 0)
+        return refused(
+          'INVALID',
+          `${needed === 1 ? '1 segment still needs' : `${needed} segments still need`} node ${nodeId}`,
+        )
+      return node.state === 'active' ? refused('INVALID', `node ${nodeId} is not draining`) : null
+    }
+    default:
+      return refused('INVALID', `a node cannot become ${state}`)
+  }
+}
+
+/** An operator has removed it. `removedNodes` also has the nodes that are expected back after a restore. */
+export const hasLeft = ({ departedNodes }: Metadata, nodeId: NodeId): boolean => departedNodes.has(nodeId)
+
+/** Rises when `cluster recover` gives up disks, and not when an operator removes a node. */
+export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: Metadata): number => lostDisks.size - retiredDisks
+
+function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId): Refused | null {
+  const others = [...nodes].filter(([other]) => other !== nodeId).map(([, node]) => node)
+  const leaving = [...nodes].filter(([, { state }]) => state === 'draining').map(([other]) => other)
+  const without = `without node ${nodeId}${leaving.map(other => ` and draining node ${other}`).join('')}`
+  if (!others.some(mayWrite) || !others.some(mayVote)) return refused('INVALID', `${without} no broker is left`)
+  const left = others.filter(mayStore).length
+  if (left === 0) return refused('INVALID', `${without} no node is left to store replicas`)
+  const names = [...topics.values()]
+    .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(({ config }) => config.replicas > left))
+    .map(({ name }) => name)
+    .sort()
+  if (names.length === 0) return null
+  const nodesLeft = left === 1 ? '1 node is' : `${left} nodes are`
+  const todo = 'add a node, or lower the replication factor'
+  return refused('INVALID', `${without} only ${nodesLeft} left for the replicas of ${someOf(names)}; ${todo}`)
+}
+
+function whyNotExpendable(metadata: Metadata, nodeId: NodeId): Refused | null {
+  const ranges = soleRanges(metadata, nodeId)
+  if (ranges.length === 0) return null
+  const text = ({ topic, partition, base, end }: SoleRange) =>
+    `offsets ${end === null ? `from ${base} on` : `${base} to ${end - 1}`} of ${topic}-${partition}`
+  return refused('INVALID', `only node ${nodeId} has ${someOf(ranges.map(text))}; --accept-data-loss gives them up`)
+}
+
+const someOf = (items: readonly string[]) =>
+  `${items.slice(0, namedMax).join(', ')}${items.length > namedMax ? ` and ${items.length - namedMax} more` : ''}`
+
+/** Its disk never takes part again, whatever it holds. */
+function retireDisk(metadata: Metadata, { diskId }: Node): void {
+  if (diskId === noDisk || metadata.lostDisks.has(diskId)) return
+  metadata.lostDisks.add(diskId)
+  metadata.retiredDisks++
+}
+
+/**
+ * Gives up only segments of which no other disk has anything. An incomplete replica elsewhere may turn out to have it all, and
+ * `cluster give-up` and `cluster recover --topic` deal with the rest.
+ */
+function lose(metadata: Metadata, nodeId: NodeId, node: Node, nowMs: number): void {
+  const { nodes } = metadata
+  const isOnlyHere = (segment: Segment) =>
+    dependsOn(nodes, segment, nodeId) &&
+    segment.replicas.every(other => other.nodeId === nodeId || nodes.get(other.nodeId)?.diskId !== other.diskId)
+  metadata.changeAllPartitions((partition, id) => {
+    if (!partition.chain.some(isOnlyHere)) return partition
+    const chain = partition.chain.map(one => (one.end !== null && isOnlyHere(one) ? givenUp(one) : one))
+    const open = unsealed(partition)
+    if (open === null || !isOnlyHere(open)) return { ...partition, chain }
+    const ended = withoutOpenSegment(metadata, id, { ...partition, chain: [open] }, open, nowMs)
+    return { ...ended, chain: [...chain.slice(0, -1), ...ended.chain] }
+  })
+  retireDisk(metadata, node)
+  nodes.set(nodeId, { ...node, state: 'lost', diskId: noDisk })
+}
+
+function withoutOpenSegment(
+  metadata: Metadata,
+  { topicId, index }: PartitionId,
+  partition: Partition,
+  open: Segment,
+  nowMs: number,
+): Partition {
+  const remnants = [{ segment: open.id, end: open.base, bytes: 0, nodes: [] }]
+  const about = { do: 'recoverPartition', topicId, partition: index, version: partition.version } as const
+  const recovered = recoverPartition(metadata, partition, { ...about, survivors: [], remnants, nowMs })
+  return recovered.ok ? recovered.partition : partition
+}
+
+function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
+  const isNamed = ({ replicas }: Segment) => replicas.some(replica => replica.nodeId === nodeId)
+  const without = (segment: Segment): Segment => ({
+    ...segment,
+    replicas: segment.replicas.filter(replica => replica.nodeId !== nodeId),
+    complete: (segment.complete ?? []).filter(other => other !== nodeId),
+  })
+  metadata.changeAllPartitions(partition => {
+    if (!partition.chain.some(isNamed)) return partition
+    const chain = partition.chain.map(segment => (isNamed(segment) ? without(segment) : segment))
+    // A deleted segment is forgotten with its last replica.
+    const first = chain.findIndex(({ state, replicas }) => state !== 'deleting' || replicas.length > 0)
+    return withArrival({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
+  })
+  retireDisk(metadata, node)
+  metadata.nodes.delete(nodeId)
+  metadata.removedNodes.set(nodeId, node.incarnation)
+  metadata.departedNodes.add(nodeId)
+}
+
+/**
+ * The substitute is a node that is up, on a rack that the partition lacks, with the fewest assigned replicas. Where no node is left for
+ * it, the assignment stays until the node is removed, and is then dropped.
+ */
+function replaceInAssignments(metadata: Metadata, nodeId: NodeId): void {
+  const { nodes, topics } = metadata
+  const all = [...topics.values()].flatMap(({ isDeleting, partitions }) => (isDeleting ? [] : partitions))
+  const isNamed = ({ assignment, movedFrom }: Partition) => assignment.includes(nodeId) || movedFrom.includes(nodeId)
+  if (!all.some(isNamed)) return
+  const counts = new Map([...nodes].filter(([, node]) => mayStore(node)).map(([other]) => [other, 0]))
+  const count = (other: NodeId) => counts.has(other) && counts.set(other, (counts.get(other) as number) + 1)
+  for (const { assignment } of all) assignment.forEach(count)
+  const replaced = (list: readonly NodeId[]): readonly NodeId[] | null => {
+    if (!list.includes(nodeId)) return list
+    const racks = new Set(list.filter(other => other !== nodeId).map(other => nodes.get(other)?.rack))
+    const rank = (other: NodeId) => 2 * +!nodes.get(other)?.isUp + +racks.has(nodes.get(other)?.rack)
+    const [best] = [...counts]
+      .filter(([other]) => !list.includes(other))
+      .sort(([a, ofA], [b, ofB]) => rank(a) - rank(b) || ofA - ofB || a - b)
+    if (best === undefined) return nodes.has(nodeId) ? list : null
+    count(best[0])
+    return list.with(list.indexOf(nodeId), best[0])
+  }
+  metadata.changeAllPartitions(partition => {
+    if (!isNamed(partition)) return partition
+    const assignment = replaced(partition.assignment)
+    const movedFrom = assignment === null ? null : replaced(partition.movedFrom)
+    return withArrival({ ...partition, assignment: assignment ?? [], movedFrom: movedFrom ?? [] }, metadata)
+  })
 }

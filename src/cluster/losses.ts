@@ -5,7 +5,7 @@
  *     open segment, no fence quorum    its longest replica becomes its only one, and an ordinary recovery seals it there
  *     sealed, no complete replica      a replica that has it all becomes complete; else the longest part is kept and the rest given up
  */
-import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   archivedBytes,
   archivedEnd,
@@ -21,12 +21,9 @@ import { type CommandOf, repairs } from './commands.ts'
 import { beginLife } from './lives.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
+import { noDisk } from './peer-records.ts'
 
-/**
- * The disk id of a node whose disk is lost and not replaced yet. No replica and no seat in Raft has it, so all that holds for a
- * replaced disk holds for a lost one.
- */
-export const noDisk = '0'.repeat(32) as DiskId
+export { noDisk }
 
 /** These nodes hold a segment from its base up to `end`; with no nodes, nothing of it is left. */
 export interface Remnant {

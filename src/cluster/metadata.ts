@@ -113,6 +113,10 @@ export class Metadata {
   readonly lostDisks = new Set<DiskId>()
   /** Given ids and inter-node addresses (`peer-records.ts`). */
   readonly peers = new Map<NodeId, PeerRecord>()
+  /** How many of them an operator has retired with their nodes. */
+  retiredDisks = 0
+  /** Of the removed nodes, those that an operator has removed. */
+  readonly departedNodes = new Set<NodeId>()
   readonly topics = new Map<TopicId, Topic>()
   /** Topics that are not being deleted. */
   readonly byName = new Map<string, TopicId>()

@@ -32,6 +32,7 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
   const misfit = role === 'broker' && known?.role !== 'broker' ? whyNotBroker(metadata, command) : null
   if (misfit !== null) return misfit
   metadata.removedNodes.delete(nodeId)
+  metadata.departedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, {
     // A drain outlives restarts. A new disk under the id of a lost node is its replacement.
     state: known?.state === 'draining' ? 'draining' : 'active',

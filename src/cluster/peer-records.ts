@@ -5,7 +5,6 @@
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { anyNode } from '../wire/peer-join.ts'
 import type { CommandOf } from './commands.ts'
-import { noDisk } from './losses.ts'
 import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
@@ -18,6 +17,12 @@ export interface PeerRecord {
 }
 
 const nodeIdMax = 2 ** 31 - 1
+/**
+ * The disk id of a node whose disk is lost and not replaced yet. No replica and no seat in Raft has it, so all that holds for a
+ * replaced disk holds for a lost one.
+ */
+export const noDisk = '0'.repeat(32) as DiskId
+
 const noRecord: PeerRecord = { diskId: noDisk, host: '', port: 0 }
 
 /** The outcome is the id. A disk that asks again gets the same one; only an operator can have an id used for a second disk. */

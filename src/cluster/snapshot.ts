@@ -177,6 +177,8 @@ export const metadataState = message({
     brokerConfigsVersion: tagged(1, 3, int64, 0),
     brokerConfigs: tagged(2, 3, array(struct({ scope: int32, configs: topicConfigs })), []),
     peers: tagged(3, 3, array(struct({ id: nodeId, diskId, host: string, port: int32 })), []),
+    departedNodes: tagged(5, 3, array(nodeId), []),
+    retiredDisks: tagged(9, 3, int32, 0),
     journals: tagged(10, 3, array(journalTable), []),
   },
 })
@@ -323,6 +325,8 @@ function draftOf(metadata: Metadata): StateDraft {
     condemned: [...metadata.condemned].map(([key, applied]) => ({ key, applied })),
     ...draftOfSecurity(metadata.security),
     lostDisks: [...metadata.lostDisks],
+    departedNodes: [...metadata.departedNodes],
+    retiredDisks: metadata.retiredDisks,
     peers: [...metadata.peers].map(([id, record]) => ({ id, ...record })),
     journals: [...metadata.journals.records.values()],
     brokerConfigsVersion: metadata.brokerConfigs.version,
@@ -349,6 +353,8 @@ function restore(state: Decoded): Metadata {
   for (const { id, incarnation } of state.removedNodes) metadata.removedNodes.set(id, incarnation)
   for (const { id, ...record } of state.peers) metadata.peers.set(id, record)
   for (const lost of state.lostDisks) metadata.lostDisks.add(lost)
+  for (const id of state.departedNodes) metadata.departedNodes.add(id)
+  metadata.retiredDisks = state.retiredDisks
   for (const journal of state.journals) metadata.journals.records.set(journal.id, journal)
   for (const topic of state.topics) metadata.putTopic(topic)
   for (const row of state.outcomes) metadata.putOutcome(row.requestId, toOutcome(row))
@@ -409,7 +415,15 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
   const { nextSegmentId, nextProducerId, outcomes } = file
   const counters = { featureLevel: 1, applied: outcomes.length, nextSegmentId, nextProducerId }
   const store = { storeUrl: '', era: 0, restoredFrom: 0 as SegmentId, condemned: [], users: [], acls: [], quotas: [] }
-  const members = { nodes: file.nodes, removedNodes: [], lostDisks: [], brokerConfigsVersion: 0, brokerConfigs: [] }
+  const members = {
+    nodes: file.nodes,
+    removedNodes: [],
+    lostDisks: [],
+    departedNodes: [],
+    retiredDisks: 0,
+    brokerConfigsVersion: 0,
+    brokerConfigs: [],
+  }
   return restore({ ...counters, ...store, ...members, peers: [], journals: [], topics: topics.map(toTopic), outcomes })
 }
 

@@ -92,6 +92,8 @@ function digestOfCounters(metadata: Metadata): number {
     digest = mixText(mixText(mixAll(digest, [nodeId, port]), diskId), host)
   }
   for (const diskId of metadata.lostDisks) digest = mixText(digest, diskId)
+  if (metadata.retiredDisks > 0) digest = mix(digest, metadata.retiredDisks)
+  for (const nodeId of metadata.departedNodes) digest = mix(digest, nodeId)
   for (const journal of metadata.journals.records.values()) digest = mix(digest, digestOfJournal(journal))
   const { version, scopes } = metadata.brokerConfigs
   // Earlier releases come to the same checksum as long as no broker config was ever changed.

@@ -7,6 +7,7 @@
  * So whatever was recorded of this disk lies between the two, however the node crashed, and an old copy of the directory is
  * recognised.
  */
+import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import { type Command, elastic, newestFeatureLevel } from '../cluster/commands.ts'
@@ -202,6 +203,13 @@ export class Registration {
     if (!this.isRegistered && this.#start.isRestored === true && this.#isRecorded) this.#registered()
     if (!this.isRegistered) return
     const { nodeId, diskId, incarnation } = this.peer
+    // As an error of the configuration, so that supervisors do not start the node again.
+    if (this.#node.metadata.lostDisks.has(diskId)) {
+      throw new TidelogError(
+        'CONFIG',
+        `node ${nodeId} was removed from the cluster and stops; its data directory can be deleted`,
+      )
+    }
     const known = this.#node.metadata.nodes.get(nodeId)
     if (known === undefined || known.incarnation <= incarnation) return
     const what = known.diskId === diskId ? 'a copy of this data directory' : 'another data directory'

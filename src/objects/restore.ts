@@ -178,6 +178,8 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.security.putAll(copy.security)
   metadata.brokerConfigs = copy.brokerConfigs
   for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)
+  metadata.retiredDisks = copy.retiredDisks
+  for (const id of copy.departedNodes) if (id !== nodeId) metadata.departedNodes.add(id)
   const former = [...copy.removedNodes, ...[...copy.nodes].map(([id, node]) => [id, node.incarnation] as const)]
   for (const [id, last] of former) metadata.removedNodes.set(id, last + skipped)
   const incarnation = restoredIncarnation(copy, nodeId, era)

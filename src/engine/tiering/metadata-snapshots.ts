@@ -17,6 +17,7 @@ import { crc32cOfRope } from '../../base/rope.ts'
 import { isArchived, type PartitionId } from '../../chain/segment.ts'
 import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Command } from '../../cluster/commands.ts'
+import { disksLostInRecoveries } from '../../cluster/departures.ts'
 import { lifeFrom } from '../../cluster/lives.ts'
 import { type Metadata, rememberedOutcomesMax, type Topic as TopicRecord } from '../../cluster/metadata.ts'
 import { decodeMetadata, encodeMetadata, lastRequestIn, toFile } from '../../cluster/snapshot.ts'
@@ -187,7 +188,7 @@ export class MetadataCopies implements MetadataCopiesView {
 
   /** Since the latest turn: the store may have a later state than the one that the cluster went on from. */
   get #wasRecovered(): boolean {
-    return this.#parts.node().metadata.lostDisks.size !== this.#lostDisks
+    return disksLostInRecoveries(this.#parts.node().metadata) !== this.#lostDisks
   }
 
   get #isOver(): boolean {
@@ -262,7 +263,7 @@ export class MetadataCopies implements MetadataCopiesView {
     if (!node.isRegistered || this.#isOver) return
     const isLeader = hasCaughtUp(node)
     if (isLeader && (!this.#wasLeader || this.#wasRecovered)) this.#stored = null
-    this.#lostDisks = node.metadata.lostDisks.size
+    this.#lostDisks = disksLostInRecoveries(node.metadata)
     this.#wasLeader = isLeader
     if (isLeader) await this.#lead()
     else if (node.leader !== node.peer.nodeId) await this.#follow()
@@ -405,10 +406,11 @@ export class MetadataCopies implements MetadataCopiesView {
    * write to it: a new era settles both.
    */
   async #predatesRecovery(found: Found): Promise<boolean> {
-    const { era, lostDisks } = this.#parts.node().metadata
+    const { metadata } = this.#parts.node()
+    const [era, lost] = [metadata.era, disksLostInRecoveries(metadata)]
     const newest = found.copies.at(-1)
-    if (lostDisks.size === 0 || newest?.era !== era || newestEra(found) > era) return false
-    return metadataOf(await readCopy(this.#parts, newest)).lostDisks.size < lostDisks.size
+    if (lost === 0 || newest?.era !== era || newestEra(found) > era) return false
+    return disksLostInRecoveries(metadataOf(await readCopy(this.#parts, newest))) < lost
   }
 
   #acceptEmptied(): Standing {
