@@ -9,10 +9,11 @@ wanted=()
 passed=()
 failed=()
 unsteady=()
+begun=()
 # What suites print is kept until the end; `failures` has the names of those that failed and their files.
 said=$(mktemp -d)
 failures=()
-trap 'rm -rf "$said"' EXIT
+trap 'for each in ${begun[@]+"${begun[@]}"}; do kill "${each%% *}" 2>/dev/null; done; rm -rf "$said"' EXIT
 
 # All suites are wanted unless the script has named some in `wanted`.
 is_wanted() {
@@ -32,14 +33,42 @@ suite() {
   # What a suite left running may hold its output open for ever.
   timeout 2 tail -s 0.1 --pid=$! -f /dev/null
   if [ $status -eq 1 ] && again "$name"; then status=0; fi
-  [ $status -eq 0 ] || failures+=("$name" "$said/$name")
-  local took="$((SECONDS - began)) s"
+  record "$name" "$minutes" $status "$((SECONDS - began)) s"
+  return $status
+}
+
+# begin NAME MINUTES COMMAND...: starts a suite at a low priority, so that it uses the CPU time that other suites leave while they
+# wait for brokers and clients. Only for suites in simulated time, which a slow machine cannot fail. `finish` collects them.
+begin() {
+  local name=$1 minutes=$2
+  shift 2
+  nice -n 10 timeout --kill-after=10s "${minutes}m" "$@" </dev/null >"$said/$name" 2>&1 &
+  begun+=("$! $name $minutes")
+}
+
+finish() {
+  local each pid name minutes status began
+  for each in "${begun[@]}"; do
+    read -r pid name minutes <<<"$each"
+    began=$SECONDS
+    printf '\n=== %s (at most %s min), beside the suites above\n' "$name" "$minutes"
+    wait "$pid"
+    status=$?
+    cat "$said/$name"
+    record "$name" "$minutes" $status "$((SECONDS - began)) s more"
+  done
+  begun=()
+}
+
+# record NAME MINUTES STATUS DURATION
+record() {
+  local name=$1 minutes=$2 status=$3 took=$4
+  [ "$status" -eq 0 ] || failures+=("$name" "$said/$name")
   case $status in
     0) passed+=("$name ($took)") ;;
     124 | 137) failed+=("$name (not done within $minutes min)") ;;
     *) failed+=("$name (exit $status after $took)") ;;
   esac
-  return $status
 }
 
 # again NAME: whether what failed in up to three files of Node's test runner passes when these run once more, alone. A test that fails by
