@@ -61,12 +61,18 @@ export function brokerConfigAt(address: Address, configName: string): Promise<st
   return withBroker(address, async broker => {
     const { brokers } = await broker.ask(apis.metadata, 1, { topics: [] })
     // It answers for itself only, and does not say which of them it is.
-    const resources = brokers.map(({ nodeId }) => ({
-      resourceType: brokerResource,
-      resourceName: String(nodeId),
-      configurationKeys: [configName],
-    }))
-    const { results } = await broker.ask(apis.describeConfigs, 1, { resources })
+    const askAs = async (nodes: readonly { readonly nodeId: number }[]) => {
+      const about = { resourceType: brokerResource, configurationKeys: [configName] }
+      const resources = nodes.map(({ nodeId }) => ({ ...about, resourceName: String(nodeId) }))
+      return (await broker.ask(apis.describeConfigs, 1, { resources })).results
+    }
+    let results = await askAs(brokers)
+    if (results.every(({ errorCode }) => errorCode !== 0)) {
+      // A storage node is not among the brokers. Older releases close the connection at this request.
+      const { listNodesApi } = await import('../../broker/internal/list-nodes.ts')
+      const all = await broker.ask(listNodesApi, 0, {}).catch(() => null)
+      if (all?.errorCode === 0) results = await askAs(all.nodes)
+    }
     if (results.some(({ errorCode }) => errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED)) {
       const missing = 'an ACL that allows DESCRIBE_CONFIGS on the cluster'
       throw new CliError(

@@ -19,6 +19,7 @@ import {
 } from '../../chain/segment.ts'
 import { completeCopies } from '../chain-changes.ts'
 import type { Command } from '../commands.ts'
+import { compactingNode } from '../compacting-node.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
@@ -248,8 +249,9 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
 }
 
 /** A compactor would fetch the segment again. */
-function compactsOn({ metadata }: Round, { topicId }: PartitionId, { chain }: Partition, nodeId: NodeId): boolean {
-  if (chain.at(-1)?.writer !== nodeId) return false
+function compactsOn({ metadata }: Round, { topicId }: PartitionId, record: Partition, nodeId: NodeId): boolean {
+  const { chain } = record
+  if (compactingNode(metadata, record) !== nodeId) return false
   const policy = metadata.topics.get(topicId)?.configs.get('cleanup.policy')
   return policy?.includes('compact') ?? chain[0]?.sealReason === 'compaction'
 }
@@ -294,7 +296,8 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
     relief.isCrowded(nodeId) && !compactsOn(round, id, record, nodeId) ? relief.shareOf(nodeId) : 0
   const surplus = segment.replicas.filter(replica => !isAssigned(replica))
   // The leader serves reads, and a compactor has fetched its replica on purpose.
-  const isLeader = ({ nodeId }: Replica) => nodeId === record.chain.at(-1)?.writer
+  const keeper = compactingNode(round.metadata, record)
+  const isLeader = ({ nodeId }: Replica) => nodeId === keeper
   const [least] = surplus.sort(
     (a, b) =>
       worth(a) - worth(b) ||

@@ -6,6 +6,7 @@
  * other runs as the cores move on.
  */
 import type { Edit } from '../../single/mutant-list.ts'
+import { roleMutants } from './role-mutants.ts'
 
 export interface ClusterMutant {
   readonly name: string
@@ -62,11 +63,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('state.ts', "'batches' in message ? withoutBytes(chain, message) : message", 'message'),
   ]),
   planted('close', 'answers a lone acknowledgement before it is on the own disk', 5, [
-    chain(
-      'writer.ts',
-      'const { durableEnd } = ownCopy(turn.chain, writer)',
-      'const { end: durableEnd } = ownCopy(turn.chain, writer)',
-    ),
+    chain('writer.ts', ': ownCopy(turn.chain, writer).durableEnd', ': ownCopy(turn.chain, writer).end'),
   ]),
   planted('close', 'goes on acknowledging alone without a lease', 5, [
     chain(
@@ -220,7 +217,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('rivals', 'drops what the record does not name', 42, [
     chain(
       'record.ts',
-      '  if (isReplacedEmpty(local, record) || isCompacted(local, record)) {\n    dropCopy',
+      '  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {\n    dropCopy',
       '  if (record.version >= 0) {\n    dropCopy',
     ),
   ]),
@@ -337,11 +334,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     meta('control/placement.ts', 'if (!isLive(nodeId) || avoid.includes(nodeId)) continue', ''),
   ]),
   planted('rivals', 'opens a segment with fewer copies than must be in sync', 48, [
-    meta(
-      'control/placement.ts',
-      'if (copies < config.minInsync || copies === 0) return null',
-      'if (copies === 0) return null',
-    ),
+    meta('control/placement.ts', 'if (copies < config.minInsync || copies === 0 ||', 'if (copies === 0 ||'),
     meta('chain-changes.ts', 'if (copies < config.minInsync) return refused(', 'if (copies < 1) return refused('),
     chain(
       'segment.ts',
@@ -391,6 +384,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'takes a restart for a clean beginning: the snapshot is not read', 2, [
     raft('core.ts', 'handedOut: snapshotIndex,', 'handedOut: 0 as LogIndex,'),
   ]),
+  ...roleMutants,
 ]
 
 function planted(scenario: string, name: string, seed: number, edits: readonly Edit[]): ClusterMutant {

@@ -1,0 +1,33 @@
+/** Planted bugs of the cache copy that a broker without the storage role keeps. */
+import type { Edit } from '../../single/mutant-list.ts'
+import type { ClusterMutant } from './mutant-list.ts'
+
+const chain = (file: string, find: string, replace: string): Edit => ({ file: `src/chain/${file}`, find, replace })
+
+function planted(name: string, ...edits: readonly Edit[]): ClusterMutant {
+  return { name, scenario: 'roles', seed: 1, seedsMax: 100, edits }
+}
+
+export const roleMutants: readonly ClusterMutant[] = [
+  planted(
+    'counts a cache copy in the acknowledgement quorum',
+    chain('writer.ts', 'quorumEnd(writer)', 'writer.isCache ? (longestEnd(writer) as Offset) : quorumEnd(writer)'),
+  ),
+  planted(
+    'answers acks=1 from a cache copy',
+    chain('writer.ts', 'writer.isCache ? longestEnd(writer)', 'writer.isCache ? writer.next'),
+  ),
+  planted(
+    'a cache copy answers a fence',
+    chain(
+      'recoverer.ts',
+      'for (const { nodeId } of replicas) {',
+      'for (const { nodeId } of [...replicas, { nodeId: stateOf(turn.chain, partition).record!.chain.at(-1)!.writer }]) {',
+    ),
+    chain('replica.ts', '  if (local.isCache) {\n    sendUnfitReply', '  if (local.id < 0) {\n    sendUnfitReply'),
+  ),
+  planted(
+    'trusts a cache copy after a start',
+    chain('replica.ts', 'isCache ? { ...opened, isCache } : opened', 'opened'),
+  ),
+]
