@@ -77,7 +77,7 @@ export class EngineCluster implements AsyncDisposable {
       await cluster.#open(identity, count)
     }
     const engines = [...cluster.#members.values()].map(({ engine }) => engine)
-    for (const engine of engines) engine.begin([])
+    for (const engine of engines) engine.begin(cluster.#addressesOf(engine))
     for (const a of engines)
       for (const b of engines)
         if (a !== b) a.node.gainPeer(b.node.peer, options.oldNodes?.includes(b.nodeId) === true ? 0 : version)
@@ -137,7 +137,7 @@ export class EngineCluster implements AsyncDisposable {
       }
     }
     engine.onRenamed = connect
-    engine.begin([])
+    engine.begin(this.#addressesOf(engine))
     connect()
     await engine.whenRegistered
   }
@@ -156,6 +156,11 @@ export class EngineCluster implements AsyncDisposable {
     const members = [...this.#members.values()]
     await Promise.all(members.map(({ broker }) => broker.close()))
     for (const { engine } of members) await engine.close()
+  }
+
+  /** Clients are sent only to nodes that they can reach. */
+  #addressesOf({ nodeId }: Engine) {
+    return this.#options.racks === undefined ? [] : [{ name: 'kafka', host: `node-${nodeId}`, port: 9092 }]
   }
 
   async #open(identity: NodeIdentity, count: number, disk = new MemoryDisk()): Promise<void> {

@@ -71,7 +71,7 @@ export class PartitionTransactions {
 
   mayHaveAborted(from: Offset): boolean {
     const segment = this.#segmentAt(from)
-    return segment === null || (this.#copyOf(segment)?.mayNameTransactions ?? true)
+    return segment === null || (this.#wholeCopyOf(segment)?.mayNameTransactions ?? true)
   }
 
   /** Rejects with CORRUPT where the outcome of a transaction with records in `[from, to)` may be lost: that is not taken for a commit. */
@@ -108,7 +108,7 @@ export class PartitionTransactions {
   async ofOwnCopy(within: Offset): Promise<SegmentTransactions | null> {
     const { id, node } = this.#state
     const segment = node.partitions.readLimit(id, within).kind === 'here' ? this.#segmentAt(within) : null
-    const copy = segment && this.#copyOf(segment)
+    const copy = segment && this.#wholeCopyOf(segment)
     return copy === null || segment?.end === null ? null : copy.holding(() => copy.transactions())
   }
 
@@ -118,7 +118,7 @@ export class PartitionTransactions {
     const { id, node, others, archived } = this.#state
     if (isInGap(segment, offset)) return { aborted: [], open: [], end: segment.end, isGivenUp: true }
     const limit = node.partitions.readLimit(id, offset)
-    const copy = this.#copyOf(segment)
+    const copy = this.#wholeCopyOf(segment)
     const isHere = copy !== null && (limit.kind === 'here' || segment.end === null)
     const own = isHere ? await copy.holding(() => copy.transactions()).catch(nullIfCorrupt) : null
     if (own !== null && own.hasGap !== true) return { ...own, end: segment.end }
@@ -142,6 +142,12 @@ export class PartitionTransactions {
   #segmentAt(offset: Offset): Segment | null {
     const record = this.#state.record
     return record === null ? null : (segmentAt(record, offset) ?? record.chain.at(-1) ?? null)
+  }
+
+  /** A replica that missed the end of a sealed segment does not know the transactions there. */
+  #wholeCopyOf(segment: Segment): SegmentCopy | null {
+    const copy = this.#copyOf(segment)
+    return copy !== null && !copy.isFlushed && copy.nextOffset < (segment.end ?? 0) ? null : copy
   }
 
   #copyOf({ id }: Segment): SegmentCopy | null {
