@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -136,6 +137,7 @@ func (c *client) Consume(ctx context.Context, topic string, from map[int32]int64
 	}
 	consumer, err := c.open(
 		kgo.FetchIsolationLevel(isolation),
+		kgo.Rack(os.Getenv("AGENT_RACK")),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 	)

@@ -85,6 +85,7 @@ final class Reading {
           Map<String, Object> settings =
               Map.of(
                   "isolation.level", level,
+                  "client.rack", System.getenv().getOrDefault("AGENT_RACK", ""),
                   "allow.auto.create.topics", false,
                   "enable.auto.commit", false,
                   "auto.offset.reset", "earliest",
