@@ -46,7 +46,14 @@ async function receive(port: number): Promise<void> {
     losePeer: () => process.exit(),
     receive(from, message) {
       if (message.type === 'renew') {
-        peers.send(from.nodeId, 'control', { ...message, type: 'granted', knownThrough: 1, full: [], wereFull: [] })
+        peers.send(from.nodeId, 'control', {
+          ...message,
+          type: 'granted',
+          knownThrough: 1,
+          full: [],
+          wereFull: [],
+          balance: null,
+        })
       } else if (message.type === 'chain' && message.message.type === 'append') {
         const { segment, epoch, batches } = message.message
         const { end } = batches.at(-1) as Batch
@@ -109,6 +116,7 @@ async function measure(forMs: number): Promise<void> {
       wasFull: false,
       totalBytes: 0,
       freeBytes: 0,
+      load: null,
     } as const
     const small = Buffer.alloc(smallBytes)
     const ours = await exchange(

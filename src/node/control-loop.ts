@@ -4,8 +4,10 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
+import { takeReport } from '../cluster/control/balancer.ts'
 import { type ChainOrder, type Controller, control, createController } from '../cluster/control/controller.ts'
 import { isLive } from '../cluster/control/liveness.ts'
+import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nextQuorumStep } from '../cluster/control/voters.ts'
 import type { MembershipChange } from '../raft/membership.ts'
 import type { Leases } from './leases.ts'
@@ -68,6 +70,10 @@ export class ControlLoop {
     if (!this.#node.isLeader) return
     if (nowMs - this.#lookedMs >= this.#pauseMs(nowMs)) this.#look(nowMs)
     if (nowMs >= this.#changeMs) this.repairMembership()
+  }
+
+  takeLoad(nodeId: NodeId, load: LoadReport): BalanceStatus {
+    return takeReport(this.#controller.balancer, nodeId, load, this.#node.ports.clock.monotonicMs())
   }
 
   /** Takes the next step towards the members and voters that the cluster should have. */

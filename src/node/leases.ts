@@ -2,7 +2,7 @@
  * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own with the Raft leader, and grants them while it leads.
  * What a grant says of the metadata's log is what leaders before this one may have acted on, too.
  *
- * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are.
+ * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are. Once a second it adds its load.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
@@ -17,8 +17,10 @@ import {
   type HolderEvent,
   holderStep,
 } from '../cluster/control/liveness.ts'
+import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import type { Room } from '../cluster/control/room.ts'
 import { LastingRoom } from './lasting-room.ts'
+import type { LoadMeter } from './load-meter.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { Proposals } from './proposals.ts'
 import type { NodeView } from './view.ts'
@@ -34,6 +36,9 @@ export interface LeasePorts {
   readonly onLease: (untilMs: number) => void
   /** Said again with each grant. */
   readonly onFull: (nodes: readonly NodeId[]) => void
+  readonly meter: LoadMeter
+  /** At the leader. */
+  readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
 }
 
 export class Leases {
@@ -107,7 +112,7 @@ export class Leases {
     if (this.#node.isLeader) this.#grant({ type: 'peerDown', nodeId, nowMs: this.#nowMs })
   }
 
-  takeRenewal(from: Peer, { incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes }: Renewal): void {
+  takeRenewal(from: Peer, { incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes, load }: Renewal): void {
     const { isLeader, metadata, peer, applied } = this.#node
     if (!isLeader || metadata.nodes.get(from.nodeId)?.incarnation !== incarnation) return
     this.#grant({ type: 'renewal', nodeId: from.nodeId, incarnation, nowMs: this.#nowMs })
@@ -118,14 +123,14 @@ export class Leases {
     }
     this.#noteRoom(withSender(this.#full, isFull), withSender(this.#wereFull, wasFull))
     const knownThrough = Math.max(applied, this.#inheritedIndex)
-    if (from.nodeId === peer.nodeId) this.#hold({ type: 'granted', sentAtMs, knownThrough })
-    else {
-      const grant = { incarnation, sentAtMs, knownThrough, full: this.#full, wereFull: this.#wereFull }
-      this.#node.tell(from.nodeId, { type: 'granted', ...grant })
-    }
+    const balance = load === null ? null : this.#ports.onLoad(from.nodeId, load)
+    const grant = { incarnation, sentAtMs, knownThrough, full: this.#full, wereFull: this.#wereFull, balance }
+    if (from.nodeId === peer.nodeId) this.granted(grant)
+    else this.#node.tell(from.nodeId, { type: 'granted', ...grant })
   }
 
-  granted({ sentAtMs, knownThrough, full, wereFull }: Grant): void {
+  granted({ sentAtMs, knownThrough, full, wereFull, balance }: Grant): void {
+    if (balance !== null) this.#ports.meter.told(balance)
     if (!this.#node.isLeader) this.#noteRoom(full, wereFull)
     this.#hold({ type: 'granted', sentAtMs, knownThrough })
   }
@@ -160,7 +165,8 @@ export class Leases {
     const { isFull } = ports.store
     const wasFull = !this.#ownRoom.look(isFull, sentAtMs) && !isFull
     const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
-    const renewal = { incarnation: peer.incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes }
+    const load = this.#ports.meter.report(sentAtMs)
+    const renewal = { incarnation: peer.incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes, load }
     if (isLeader) this.takeRenewal(peer, renewal)
     else if (leader !== null) this.#node.tell(leader, { type: 'renew', ...renewal })
   }

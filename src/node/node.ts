@@ -29,6 +29,7 @@ import { ChainDriver } from './chain-driver.ts'
 import { ControlLoop } from './control-loop.ts'
 import { HandOver, type HandOverPorts } from './hand-over.ts'
 import { Leases } from './leases.ts'
+import { LoadMeter } from './load-meter.ts'
 import { placeNextSegment, withinReach } from './next-segment.ts'
 import { NodePartitions } from './partitions.ts'
 import type { PeerMessage } from './peer-messages.ts'
@@ -47,6 +48,7 @@ export class Node implements NodeView {
   readonly settings: NodeSettings
   readonly partitions: NodePartitions
   readonly stored = new StoredMetadata(this)
+  readonly load = new LoadMeter(this)
   readonly #start: NodeStart
   readonly #applied: AppliedMetadata
   readonly #raft: RaftDriver
@@ -135,6 +137,8 @@ export class Node implements NodeView {
       isVoter: () => isVoter(this.#raft.membership, this.peer),
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
       onFull: nodes => this.#chain.feed({ type: 'full', nodes }),
+      meter: this.load,
+      onLoad: (nodeId, load) => this.#control.takeLoad(nodeId, load),
     })
     this.#leases.applied(this.applied)
     const parts = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }

@@ -40,6 +40,14 @@ const named = (name: string) => ({ ...betweenNodes, name }) as const
 const refusal = string as unknown as Type<Refusal | ''>
 const partition = struct({ topicId: uuid, index: int32 })
 
+const throughput = { bytesIn: int64, bytesOut: int64 }
+const loadReport = struct({ ...throughput, busiest: array(struct({ partition, bytes: int64 })) })
+const balanceStatus = struct({
+  loads: array(struct({ nodeId, ...throughput })),
+  moves: array(struct({ partition, from: nodeId, to: nodeId })),
+  isSettled: bool,
+})
+
 const proposed = message({
   ...named('Proposed'),
   body: {
@@ -83,6 +91,7 @@ const kinds: Kinds<OwnMessage> = {
         sentAtMs: float64,
         isFull: tagged(0, 0, bool, false),
         wasFull: tagged(1, 0, bool, false),
+        load: tagged(2, 0, nullableSince(0, loadReport), null),
         totalBytes: tagged(8, 0, float64, 0),
         freeBytes: tagged(9, 0, float64, 0),
       },
@@ -98,6 +107,7 @@ const kinds: Kinds<OwnMessage> = {
         knownThrough: int64,
         full: tagged(0, 0, array(nodeId), []),
         wereFull: tagged(1, 0, array(nodeId), []),
+        balance: tagged(2, 0, nullableSince(0, balanceStatus), null),
       },
     }),
   ),

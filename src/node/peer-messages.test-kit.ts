@@ -174,6 +174,13 @@ const ownMessages: Fields<OwnMessage> = {
     wasFull: fc.boolean(),
     totalBytes: fc.nat(),
     freeBytes: fc.nat(),
+    load: fc.option(
+      fc.record({
+        bytesIn: count,
+        bytesOut: count,
+        busiest: fc.array(fc.record({ partition, bytes: count }), { maxLength: 3 }),
+      }),
+    ),
   }),
   granted: fc.record({
     incarnation: count,
@@ -181,6 +188,13 @@ const ownMessages: Fields<OwnMessage> = {
     knownThrough: count,
     full: fc.array(nodeId, { maxLength: 3 }),
     wereFull: fc.array(nodeId, { maxLength: 3 }),
+    balance: fc.option(
+      fc.record({
+        loads: fc.array(fc.record({ nodeId, bytesIn: count, bytesOut: count }), { maxLength: 3 }),
+        moves: fc.array(fc.record({ partition, from: nodeId, to: nodeId }), { maxLength: 3 }),
+        isSettled: fc.boolean(),
+      }),
+    ),
   }),
   order: fc.record({ incarnation: count, event: order }),
   askCommit: fc.record({ token: count }),

@@ -3,6 +3,7 @@ import type { LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/controller.ts'
+import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import type { Message as RaftMessage } from '../raft/messages.ts'
 
 export type PeerMessage =
@@ -33,6 +34,8 @@ export type PeerMessage =
       /** Of its disk; 0 where that is not known. */
       readonly totalBytes: number
       readonly freeBytes: number
+      /** Once a second. */
+      readonly load: LoadReport | null
     }
   /**
    * `knownThrough`: what the leader may have acted on, of the metadata's log; the holder has to know it too. `full` and
@@ -45,6 +48,8 @@ export type PeerMessage =
       readonly knownThrough: number
       readonly full: readonly NodeId[]
       readonly wereFull: readonly NodeId[]
+      /** In response to a load report. */
+      readonly balance: BalanceStatus | null
     }
   /** From the leader's controller to a chain core. */
   | { readonly type: 'order'; readonly incarnation: number; readonly event: ChainOrder }

@@ -11,6 +11,7 @@ import type { SegmentStore } from '../chain/store.ts'
 import type { ControllerSettings } from '../cluster/control/controller.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
+import type { BalanceStatus, Throughput } from '../cluster/control/load-reports.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { Clock } from '../io/clock.ts'
@@ -31,6 +32,8 @@ export interface NodePorts {
   readonly network: Network<PeerMessage>
   readonly store: NodeStore
   readonly hooks: NodeHooks
+  /** The bytes that clients have produced to a partition and fetched from it here so far; always the same object. */
+  readonly trafficOf?: (partition: PartitionId) => Throughput | undefined
   /** Sees what the cores do. Production has none. */
   readonly observer?: NodeObserver
 }
@@ -88,6 +91,8 @@ export interface NodeHooks {
   readonly onReadable?: (partition: PartitionId, highWatermark: Offset) => void
   /** The Raft leader is another one, or none that this node knows. */
   readonly onLeader?: (leader: NodeId | null) => void
+  /** The controller has told how the load is spread; about once a second. */
+  readonly onBalance?: (status: BalanceStatus) => void
   /** Others vote than before, or are to. */
   readonly onMembership?: () => void
   /**

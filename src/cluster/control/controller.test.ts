@@ -674,7 +674,7 @@ describe('what else there is to do', () => {
     assert.ok(!during.some(order => order.do === 'order' && order.event.type === 'placement'))
   })
 
-  it('writers move from a node that has two more than another, one at a time', () => {
+  it('writers move from a node that has two more than another, each once', () => {
     start(['', '', ''])
     cluster.dead.add(3)
     cluster.createTopic(1, 8, { minInsync: 1, replicas: 2 })
@@ -682,11 +682,15 @@ describe('what else there is to do', () => {
     assert.equal(loadOf(cluster.metadata.loads, node(3)).writers, 0)
     nowMs = 10_000
     grantorStep(grantor, { type: 'lead', nowMs, nodes: [node(1), node(2), node(3)] })
-    const rotations = run(5000).flatMap(order =>
+    assert.deepEqual(run(settings.rotationPauseMs), [], 'a new controller first waits for load reports')
+    const rotations = run(300).flatMap(order =>
       order.do === 'order' && order.event.type === 'placement' ? [order.event] : [],
     )
-    assert.equal(rotations.length, 1)
-    assert.deepEqual([rotations[0]?.reason, rotations[0]?.next?.writer], ['rotation', 3])
+    assert.equal(new Set(rotations.map(({ partition }) => partition.index)).size, 2)
+    assert.deepEqual(
+      rotations.map(({ reason, next }) => `${reason} to ${next?.writer}`),
+      ['rotation to 3', 'rotation to 3'],
+    )
   })
 
   it('writers that take turns are moved by nobody besides', () => {

@@ -10,8 +10,8 @@
  *                 whose recovery goes nowhere; or one of a life before this one
  *     growing     an open segment with fewer copies than wanted, when there are nodes for more; or with more than wanted; or on
  *                 other nodes than the partition is assigned to
- *     rotation    writers from the node that has most of them to the one that has least; those of assigned partitions to the
- *                 node that comes first
+ *     rotation    writers of assigned partitions to the node that comes first
+ *     balance     (balancer.ts) open segments off draining nodes, and so that the load is even
  *     repair      (repair.ts) sealed segments: missing copies, surplus copies, deleted copies of lost disks
  *     follow-up   nodes up and down, first segments that had no nodes, deleted topics
  */
@@ -34,6 +34,7 @@ import type { Command } from '../commands.ts'
 import { hasStorageRole, mayStore, mayWrite } from '../eligibility.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 import { type LoadByNode, loadOf } from '../node-load.ts'
+import { type Balancer, balance, createBalancer } from './balancer.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
 import { addPlacement, type PlacementWish, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
@@ -46,7 +47,7 @@ export interface ControllerSettings {
   readonly recoveryMs: number
   /** Between two attempts to give an open segment more copies. */
   readonly growPauseMs: number
-  /** Between two rotations; writers move only when one node has at least two more than another. */
+  /** Between two plans of the balancer, and between two returns of writers to their preferred nodes. */
   readonly rotationPauseMs: number
   /** How long the nodes have for the files of a deleted topic before it is forgotten. */
   readonly purgeMs: number
@@ -113,8 +114,9 @@ export interface Controller {
   readonly asked: Map<string, number>
   rotatedMs: number
   readonly repairs: Repairs
-  /** The facts by which no partition needed anything, none had to be given back, and none could move to where less is written. */
-  readonly settled: { all: string; writers: string; balance: string }
+  readonly balancer: Balancer
+  /** The facts by which no partition needed anything, and none had to be given back. */
+  readonly settled: { all: string; writers: string }
 }
 
 /** What a round sees. */
@@ -140,7 +142,8 @@ export function createController(settings: ControllerSettings): Controller {
     asked: new Map(),
     rotatedMs: 0,
     repairs: createRepairs(),
-    settled: { all: '', writers: '', balance: '' },
+    balancer: createBalancer(),
+    settled: { all: '', writers: '' },
   }
 }
 
@@ -394,13 +397,18 @@ function grow(controller: Controller, round: Round, id: PartitionId, record: Par
 // ── the balance of writers
 
 function rotate(controller: Controller, round: Round, facts: string): void {
-  const { settings, settled } = controller
-  if (round.nowMs - controller.rotatedMs < settings.rotationPauseMs || controller.recoveries.size > 0) return
-  if (settings.leadsBack && settled.writers !== facts) {
-    if (leadBack(controller, round)) return
+  const { settings, settled, recoveries } = controller
+  const mayLeadBack = round.nowMs - controller.rotatedMs >= settings.rotationPauseMs && recoveries.size === 0
+  if (mayLeadBack && settings.leadsBack && settled.writers !== facts && !leadBack(controller, round)) {
     settled.writers = facts
   }
-  if (settled.balance !== facts && !balance(controller, round)) settled.balance = facts
+  balance(controller.balancer, settings, round, {
+    facts,
+    welcome: [...round.metadata.nodes.keys()].filter(nodeId => isWelcome(round, nodeId)),
+    isDisturbed: recoveries.size > 0,
+    takesTurns: topic => takesTurns(controller, topic),
+    isBusy: record => needsAttention(round, record),
+  })
 }
 
 /** Many at a time: after a restart all that a node is to write is written by others. Whether there were any. */
@@ -430,40 +438,6 @@ function handOver(controller: Controller, round: Round, partition: PartitionId, 
   if (next?.writer !== to) return
   controller.rotatedMs = round.nowMs
   round.orders.push({ do: 'order', to: from, event: { type: 'placement', partition, reason: 'rotation', next } })
-}
-
-/** One at a time: from a node that writes much to the one that writes least, if that helps. Whether there was one. */
-function balance(controller: Controller, round: Round): boolean {
-  const writersOf = (nodeId: NodeId) => loadOf(round.loads, nodeId).writers
-  const able = [...round.metadata.nodes.keys()].filter(
-    nodeId => isWelcome(round, nodeId) && mayWrite(round.metadata.nodes.get(nodeId)),
-  )
-  const live = able.sort((a, b) => writersOf(b) - writersOf(a))
-  const to = live.find(nodeId => writersOf(nodeId) === writersOf(live.at(-1) as NodeId))
-  if (to === undefined) return false
-  for (const from of live) {
-    if (writersOf(from) - writersOf(to) < 2) return false
-    const id = writtenBy(controller, round.metadata, from, to)
-    if (id === null) continue
-    handOver(controller, round, id, from, to)
-    return true
-  }
-  return false
-}
-
-/** A partition that `from` writes, and nobody in particular is to; rather one of which `to` has a copy. */
-function writtenBy(controller: Controller, metadata: Metadata, from: NodeId, to: NodeId): PartitionId | null {
-  let found: PartitionId | null = null
-  for (const topic of metadata.topics.values()) {
-    if (topic.isDeleting || takesTurns(controller, topic)) continue
-    for (const [index, record] of topic.partitions.entries()) {
-      const segment = unsealed(record)
-      if (segment?.writer !== from || segment.state !== 'open' || record.assignment.length > 0) continue
-      if (segment.replicas.some(replica => replica.nodeId === to)) return { topicId: topic.id, index }
-      found ??= { topicId: topic.id, index }
-    }
-  }
-  return found
 }
 
 // ── memory

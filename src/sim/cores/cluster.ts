@@ -73,6 +73,8 @@ export class Cluster {
   onStart: (nodeId: NodeId) => void = () => {}
   readonly #onTrace: ((line: string) => void) | null
   readonly #world: NodeWorld
+  /** The nodes that belong to the cluster now: nodes and clients share this list. */
+  readonly #nodeIds: NodeId[]
   readonly #waiting = new Map<number, Waiting>()
   #token = 0
 
@@ -88,6 +90,7 @@ export class Cluster {
       { length: tuning.nodes },
       (_, i) => new Host((i + 1) as NodeId, this.timeline, this.prng.fork(), disk),
     )
+    this.#nodeIds = this.hosts.map(host => host.nodeId)
     const trace = (line: () => string) => this.#traceLine('', line)
     this.witness = new Witness(this.hosts, () => this.timeline.nowMs, trace)
     this.#world = this.#makeWorld()
@@ -168,13 +171,30 @@ export class Cluster {
 
   startNode(nodeId: number): void {
     const host = this.host(nodeId)
-    if (host.node !== null || this.isBroken) return
+    if (host.node !== null || this.isBroken || !this.#nodeIds.includes(host.nodeId)) return
     const node = new SimNode(host, this.#world, this.prng.fork())
     host.node = node
     this.onStart(host.nodeId)
     this.trace(host, () => `starts as incarnation ${node.incarnation}`)
     node.start()
     this.#connect(node)
+  }
+
+  /** Starts one more node, on an empty disk. */
+  add(): NodeId {
+    const nodeId = (this.hosts.length + 1) as NodeId
+    const host = new Host(nodeId, this.timeline, this.prng.fork(), this.host(1).disk.settings)
+    host.isFounder = false
+    this.hosts.push(host)
+    this.#nodeIds.push(nodeId)
+    this.startNode(nodeId)
+    return nodeId
+  }
+
+  /** Ends a node for good: it is not started again, and clients forget it. */
+  takeAway(nodeId: NodeId): void {
+    this.crash(nodeId)
+    this.#nodeIds.splice(this.#nodeIds.indexOf(nodeId), 1)
   }
 
   /** Handshakes with everybody who is there. */
@@ -374,7 +394,7 @@ export class Cluster {
       tuning,
       witness,
       initialMembership: this.#initialMembership(),
-      nodeIds: this.hosts.map(host => host.nodeId),
+      nodeIds: this.#nodeIds,
       send: (from, to, message) => this.#send(from, to, message),
       stop: (node, why) => {
         this.counts.stops += 1
@@ -442,7 +462,7 @@ export class Cluster {
       },
       prng: this.prng.fork(),
       partitions: this.tuning.partitions,
-      nodes: this.hosts.map(host => host.nodeId),
+      nodes: this.#nodeIds,
       after: (delayMs, run) => this.timeline.after(delayMs, null, run),
       findWriter: (nodeId, index, onAnswer) => this.#request(nodeId, node => this.#findWriter(node, index), onAnswer),
       produce: (nodeId, request, onAnswer) => this.#produce(nodeId, request, onAnswer),

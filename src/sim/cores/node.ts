@@ -67,6 +67,7 @@ export class SimNode implements DiskUser {
   /** Boots at the other end of this node's connections. */
   readonly #connected = new Map<NodeId, number>()
   readonly #shown = new Map<number, Shown>()
+  readonly #traffic = new Map<number, { bytesIn: number; bytesOut: number }>()
 
   constructor(host: Host, world: NodeWorld, prng: Prng) {
     this.host = host
@@ -85,6 +86,7 @@ export class SimNode implements DiskUser {
       random: prng,
       network: { send: (to: NodeId, _: unknown, message: PeerMessage) => world.send(host, to, message) },
       store: this.#store,
+      trafficOf: ({ index }: PartitionId) => this.#traffic.get(index),
       hooks: {
         onRenamed: () => world.connect(this),
         onHalt: (sentence: string, cause?: unknown) => this.#onHalt(sentence, cause),
@@ -174,6 +176,13 @@ export class SimNode implements DiskUser {
 
   highWatermark(partition: PartitionId): Offset | null {
     return this.chain === null ? null : this.node.partitions.highWatermark(partition)
+  }
+
+  /** The counters that the node reports its load from. Simulated records are tiny, so a scenario adds to them. */
+  trafficOf(index: number): { bytesIn: number; bytesOut: number } {
+    const counters = this.#traffic.get(index) ?? { bytesIn: 0, bytesOut: 0 }
+    this.#traffic.set(index, counters)
+    return counters
   }
 
   /** Where a partition's next segment would go if its writer were to change. */

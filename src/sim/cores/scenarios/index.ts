@@ -23,6 +23,7 @@
  *         new clusters, nodes that leave in good order               comings
  *         partitions that are sent to other nodes                    moves
  *         voters that are replaced, and learners                     voters
+ *         load that moves between nodes                              balance
  *         brokers apart from storage nodes                           roles
  *         history that lies in an object store                       archives
  *
@@ -31,6 +32,7 @@
  */
 import type { ClusterScenario } from '../run.ts'
 import { archives } from './archives.ts'
+import { balanceStories } from './balance.ts'
 import { clocks } from './clocks.ts'
 import { close } from './close.ts'
 import { comings } from './comings.ts'
@@ -78,6 +80,7 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...comings,
   ...moves,
   ...voterStories,
+  ...balanceStories,
   ...archives,
   roles,
 ]

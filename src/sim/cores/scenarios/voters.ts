@@ -130,4 +130,47 @@ const noMajority = story(
   },
 )
 
-export const voterStories: readonly ClusterScenario[] = [replaced, betweenSteps, oneAtATime, noMajority]
+const removed = story(
+  'removed-node-loses-its-seat',
+  'a fifth node joins and all five vote; it is removed, and three voters and a learner are left',
+  { tuning: { nodes: 4, controller } },
+  stage => {
+    const { cluster } = stage
+    begin(stage)
+    const nodeId = cluster.add()
+    expectVoters(stage, 5)
+    const { nodes } = cluster.witness.reference
+    const incarnation = nodes.get(nodeId)?.incarnation ?? 0
+    cluster.takeAway(nodeId)
+    carryOut(stage, { do: 'removeNode', nodeId, incarnation }, () => !nodes.has(nodeId))
+    expectVoters(stage, 3, [nodeId])
+    const learners = membersOf(stage, 'learner')
+    stage.promise(learners.length === 1 && learners[0] !== nodeId, `the learners are [${learners}]`)
+  },
+)
+
+const grows = story(
+  'one-node-grows-to-three',
+  'a second node joins a single one and fails, which stops nothing; with a third node all three vote',
+  { tuning: { nodes: 1, replicas: 1, minInsync: 1, controller } },
+  stage => {
+    const { cluster } = stage
+    stage.begin()
+    raiseLevel(stage)
+    const second = cluster.add()
+    stage.until('the second node is a learner', () => membersOf(stage, 'learner').includes(second))
+    stage.wait(500)
+    expectVoters(stage, 1, [second])
+    cluster.crash(second)
+    const { id } = stage.open
+    stage.roll()
+    stage.untilGoesOn(id)
+    cluster.add()
+    stage.wait(1000)
+    expectVoters(stage, 1)
+    cluster.startNode(second)
+    expectVoters(stage, 3)
+  },
+)
+
+export const voterStories: readonly ClusterScenario[] = [replaced, betweenSteps, oneAtATime, noMajority, removed, grows]

@@ -1,0 +1,345 @@
+/**
+ * Moves open segments by rolls: off draining nodes, and so that the load is even. Sealed segments stay where they are. Pure, and a part
+ * of the controller's round; a new controller begins with nothing.
+ *
+ *     wait ──► plan writers (`balance-plan.ts`) ──► roll them ──► even out the open replicas ──► wait
+ *
+ * A plan is made only when no roll is under way, and when the reports have had time to show the rolls before it.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import {
+  type Partition,
+  type PartitionId,
+  type PartitionKey,
+  type Placement,
+  partitionKey,
+  type Segment,
+} from '../../chain/segment.ts'
+import { mayStore, mayWrite } from '../eligibility.ts'
+import type { Topic } from '../metadata.ts'
+import { addLoad, loadOf } from '../node-load.ts'
+import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
+import type { ControllerSettings, Round } from './controller.ts'
+import { type BalanceStatus, type LoadReport, reportMs } from './load-reports.ts'
+import { placeNext } from './placement.ts'
+
+/** The metadata remembers 1,024 outcomes, and other commands need their share. */
+export const movesMax = 256
+/** Of the queue, in one round. */
+const examinedMax = 1024
+/** A roll that has not happened by then is given up. */
+const moveMsMax = 5000
+/** A partition moves once in this time at most, unless nodes come or go. */
+export const coolDownMs = 300_000
+/** A node's bytes must be off the mean for so long, in the same direction: a burst is no reason to move. */
+const steadyMs = 20_000
+/** Nodes that are started together get their shares in one plan. */
+const newNodeMs = 500
+/** A report counts for so long, and a missing one is waited for so long. Nodes of the previous release send none. */
+const reportLifeMs = 3 * reportMs
+
+interface Move {
+  readonly partition: PartitionId
+  /** The open segment that it ends. */
+  readonly segment: Segment
+  readonly next: Placement
+  readonly sinceMs: number
+  orderedMs: number
+}
+
+interface Queued {
+  readonly partition: PartitionId
+  readonly from: NodeId
+  /** The same as `from` if only the replicas may move. */
+  readonly to: NodeId
+}
+
+export interface Balancer {
+  readonly reports: Map<NodeId, LoadReport & { readonly atMs: number }>
+  readonly underWay: Map<PartitionKey, Move>
+  /** The next one last. */
+  queue: Queued[]
+  /** When the writer, and when the replicas, of a partition were last moved. */
+  readonly moved: Record<'writer' | 'replicas', Map<PartitionKey, number>>
+  /** The nodes that take part, and when that last changed. */
+  nodes: readonly NodeId[]
+  changedMs: number
+  /** What is still to be done for that change, or for the last plan. */
+  due: 'writers' | 'replicas' | null
+  /** No plan is made before this. */
+  planMs: number
+  /** Since when a node's bytes have been above (1) or below (-1) the mean. */
+  readonly off: Map<NodeId, { readonly sign: number; readonly sinceMs: number }>
+  /** The counts for which the last plan was made, and the facts by which nothing could leave a draining node. */
+  readonly settled: { counts: string; drains: string }
+}
+
+export function createBalancer(): Balancer {
+  return {
+    reports: new Map(),
+    underWay: new Map(),
+    queue: [],
+    moved: { writer: new Map(), replicas: new Map() },
+    nodes: [],
+    changedMs: 0,
+    due: null,
+    planMs: 0,
+    off: new Map(),
+    settled: { counts: '', drains: '' },
+  }
+}
+
+/** What the rest of the controller knows. */
+export interface BalanceView {
+  /** Changes with the metadata, and with who is up. */
+  readonly facts: string
+  /** The nodes that are worth a move. */
+  readonly welcome: readonly NodeId[]
+  /** Writers are changing for other reasons, so counts and reports mislead. */
+  readonly isDisturbed: boolean
+  /** Its writers change with each segment. */
+  readonly takesTurns: (topic: Topic) => boolean
+  /** The controller is recovering it, or changing its replicas. */
+  readonly isBusy: (record: Partition) => boolean
+}
+
+type Settings = Pick<ControllerSettings, 'repeatMs' | 'rotationPauseMs'>
+
+export function balance(balancer: Balancer, settings: Settings, round: Round, view: BalanceView): void {
+  const { nowMs } = round
+  followMoves(balancer, settings, round)
+  noteNodes(balancer, settings, round, view)
+  noteLoads(balancer, round)
+  drain(balancer, round, view)
+  const isMovingWriters = [...balancer.underWay.values()].some(({ segment, next }) => next.writer !== segment.writer)
+  if (view.isDisturbed || isMovingWriters) balancer.planMs = nowMs + settings.rotationPauseMs
+  if (view.isDisturbed) return
+  if (balancer.queue.length + balancer.underWay.size === 0) {
+    if (balancer.due === 'replicas') queueReplicas(balancer, round, view)
+    else if (nowMs >= balancer.planMs) plan(balancer, settings, round, view)
+  }
+  for (let examined = 0; examined < examinedMax && balancer.underWay.size < movesMax; examined++) {
+    const queued = balancer.queue.pop()
+    if (queued === undefined) break
+    startQueued(balancer, round, view, queued)
+  }
+}
+
+/** Takes a node's report, and returns what that node is told. */
+export function takeReport(balancer: Balancer, nodeId: NodeId, report: LoadReport, nowMs: number): BalanceStatus {
+  const { reports, underWay, queue, nodes, due } = balancer
+  reports.set(nodeId, { ...report, atMs: nowMs })
+  return {
+    loads: [...reports]
+      .filter(([, { bytesIn, bytesOut }]) => bytesIn + bytesOut > 0)
+      .map(([nodeId, { bytesIn, bytesOut }]) => ({ nodeId, bytesIn, bytesOut })),
+    moves: Array.from(underWay.values(), ({ partition, segment, next }) => {
+      return { partition, from: segment.writer, to: next.writer }
+    }),
+    isSettled: nodes.includes(nodeId) && due === null && queue.length + underWay.size === 0,
+  }
+}
+
+// ── rolls
+
+/** Forgets the moves that are over, repeats orders that may have been lost, and counts the rest as done in the round's loads. */
+function followMoves({ underWay, settled }: Balancer, { repeatMs }: Settings, round: Round): void {
+  for (const [key, move] of underWay) {
+    const { partition, segment, next } = move
+    const open = openSegmentOf(round.metadata.partition(partition))
+    const isPossible = round.isStaying(next.writer) && next.replicas.every(({ nodeId }) => round.isStaying(nodeId))
+    if (open?.id !== segment.id || open.writeEpoch !== segment.writeEpoch) underWay.delete(key)
+    else if (!isPossible || round.nowMs - move.sinceMs >= moveMsMax) {
+      underWay.delete(key)
+      settled.counts = settled.drains = ''
+    } else {
+      countMove(round, move)
+      if (round.nowMs - move.orderedMs >= repeatMs) order(round, move)
+    }
+  }
+}
+
+function start({ underWay }: Balancer, round: Round, partition: PartitionId, segment: Segment, next: Placement): void {
+  const move = { partition, segment, next, sinceMs: round.nowMs, orderedMs: round.nowMs }
+  underWay.set(partitionKey(partition), move)
+  countMove(round, move)
+  order(round, move)
+}
+
+function order({ orders, nowMs }: Round, move: Move): void {
+  const { partition, segment, next } = move
+  move.orderedMs = nowMs
+  orders.push({ do: 'order', to: segment.writer, event: { type: 'placement', partition, reason: 'rotation', next } })
+}
+
+function countMove({ loads }: Round, { segment, next }: Move): void {
+  addLoad(loads, segment.writer, -1, 0)
+  addLoad(loads, next.writer, 1, 0)
+  for (const { nodeId } of segment.replicas) addLoad(loads, nodeId, 0, -1)
+  for (const { nodeId } of next.replicas) addLoad(loads, nodeId, 0, 1)
+}
+
+/** Without `preferred`, the node that writes least takes over. */
+function place(round: Round, partition: PartitionId, preferred?: NodeId): Placement | null {
+  const wish = { ...round, isLive: round.isStaying, partition, avoid: [], reason: 'rotation' } as const
+  return placeNext(preferred === undefined ? wish : { ...wish, preferred })
+}
+
+function openSegmentOf(record: Partition | null): Segment | null {
+  const last = record?.chain.at(-1)
+  return last?.state === 'open' ? last : null
+}
+
+function* openSegments({ metadata }: Round) {
+  for (const topic of metadata.topics.values()) {
+    if (topic.isDeleting) continue
+    for (const [index, record] of topic.partitions.entries()) {
+      const segment = openSegmentOf(record)
+      if (segment !== null) yield { topic, partition: { topicId: topic.id, index }, record, segment }
+    }
+  }
+}
+
+// ── draining nodes
+
+/** Of all partitions, also assigned ones, and without a pause. A replica stays as long as no other node can take its place. */
+function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
+  const { metadata, isLive } = round
+  const { underWay, settled } = balancer
+  if (settled.drains === facts) return
+  const isDraining = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.state === 'draining'
+  for (const { partition, segment } of [...metadata.loads.keys()].some(isDraining) ? openSegments(round) : []) {
+    const { writer, writerIncarnation, replicas } = segment
+    if (!isDraining(writer) && !replicas.some(({ nodeId }) => isDraining(nodeId))) continue
+    if (underWay.size >= movesMax) return
+    const isWriting = isLive(writer) && metadata.nodes.get(writer)?.incarnation === writerIncarnation
+    if (!isWriting || underWay.has(partitionKey(partition))) continue
+    const next = place(round, partition, isDraining(writer) ? undefined : writer)
+    if (next === null || isDraining(next.writer)) continue
+    const others = next.replicas.filter(({ nodeId }) => !isDraining(nodeId))
+    const isReplaced = others.length >= replicas.filter(({ nodeId }) => isLive(nodeId)).length
+    if (isDraining(writer) || isReplaced) start(balancer, round, partition, segment, next)
+  }
+  settled.drains = facts
+}
+
+// ── when to plan
+
+/** A node that has been here before may be failing again and again, and waits longer than a new one. */
+function noteNodes(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, { welcome }: BalanceView): void {
+  const { nodes, moved } = balancer
+  if (welcome.length === nodes.length && welcome.every((nodeId, at) => nodes[at] === nodeId)) return
+  const come = welcome.filter(nodeId => !nodes.includes(nodeId))
+  const isNew = (nodeId: NodeId) =>
+    round.metadata.nodes.get(nodeId)?.incarnation === 1 && !round.metadata.loads.has(nodeId)
+  const isGrowth = come.length > 0 && come.every(isNew)
+  balancer.planMs = round.nowMs + (isGrowth ? Math.min(newNodeMs, rotationPauseMs) : rotationPauseMs)
+  balancer.nodes = welcome
+  balancer.changedMs = round.nowMs
+  balancer.due = 'writers'
+  balancer.queue = []
+  moved.writer.clear()
+  moved.replicas.clear()
+}
+
+function noteLoads(balancer: Balancer, round: Round): void {
+  const { reports, off } = balancer
+  for (const [nodeId, { atMs }] of reports) if (round.nowMs - atMs > reportLifeMs) reports.delete(nodeId)
+  const writers = writersOf(balancer, round)
+  const bytes = writers.map(nodeId => (reports.get(nodeId)?.bytesIn ?? 0) + (reports.get(nodeId)?.bytesOut ?? 0))
+  const mean = meanOf(bytes)
+  for (const [at, nodeId] of writers.entries()) {
+    const distance = (bytes[at] as number) - mean
+    const sign = Math.abs(distance) > bytesTolerance(mean) ? Math.sign(distance) : 0
+    if (off.get(nodeId)?.sign !== sign) off.set(nodeId, { sign, sinceMs: round.nowMs })
+  }
+}
+
+const writersOf = ({ nodes }: Balancer, { metadata }: Round) => nodes.filter(id => mayWrite(metadata.nodes.get(id)))
+const storersOf = ({ nodes }: Balancer, { metadata }: Round) => nodes.filter(id => mayStore(metadata.nodes.get(id)))
+
+function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, view: BalanceView): void {
+  const { nowMs, loads } = round
+  const { nodes, reports, off, settled, due } = balancer
+  const writers = writersOf(balancer, round)
+  const isMeasured = writers.every(nodeId => reports.has(nodeId) || loadOf(loads, nodeId).writers === 0)
+  if (!isMeasured && nowMs - balancer.changedMs < reportLifeMs) return
+  balancer.planMs = nowMs + rotationPauseMs
+  const isLongOff = (nodeId: NodeId) => {
+    const { sign = 0, sinceMs = nowMs } = off.get(nodeId) ?? {}
+    return sign !== 0 && nowMs - sinceMs >= steadyMs
+  }
+  const counts = nodes
+    .map(nodeId => `${nodeId} ${loadOf(loads, nodeId).writers} ${loadOf(loads, nodeId).copies}`)
+    .join()
+  const byBytes = isMeasured && (due === 'writers' || writers.some(isLongOff))
+  const byCount = due === 'writers' || counts !== settled.counts
+  if (!byBytes && !byCount) return
+  settled.counts = counts
+  for (const moved of Object.values(balancer.moved)) {
+    for (const [key, atMs] of moved) if (nowMs - atMs >= coolDownMs) moved.delete(key)
+  }
+  const mayMove = writers.length > 1 && (byBytes || isUneven(writers.map(nodeId => loadOf(loads, nodeId).writers)))
+  const partitions = mayMove ? writtenPartitions(balancer, round, view, isMeasured) : []
+  balancer.queue = planWriters(writers, partitions, { byBytes, byCount }).reverse()
+  balancer.due = byCount || balancer.queue.length > 0 ? 'replicas' : null
+}
+
+/** A partition that is not among the busiest of its node counts as an equal part of the rest. */
+function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, isMeasured: boolean) {
+  const known = new Map<PartitionKey, number>()
+  const rest = new Map<NodeId, number>()
+  for (const [nodeId, { bytesIn, bytesOut, busiest }] of isMeasured ? balancer.reports : []) {
+    for (const { partition, bytes } of busiest) known.set(partitionKey(partition), bytes)
+    const left = busiest.reduce((sum, { bytes }) => sum - bytes, bytesIn + bytesOut)
+    rest.set(nodeId, Math.max(left, 0) / Math.max(loadOf(round.loads, nodeId).writers - busiest.length, 1))
+  }
+  const found: (WrittenPartition & { readonly position: number })[] = []
+  for (const { topic, partition, record, segment } of openSegments(round)) {
+    if (view.takesTurns(topic)) continue
+    const key = partitionKey(partition)
+    found.push({
+      partition,
+      writer: segment.writer,
+      replicas: segment.replicas.map(({ nodeId }) => nodeId),
+      bytes: known.get(key) ?? rest.get(segment.writer) ?? 0,
+      isMovable: isFree(record, view) && !balancer.moved.writer.has(key),
+      position: (partition.index + 0.5) / topic.partitions.length,
+    })
+  }
+  // Among equals, a node gets its share of every topic, and not all of the first.
+  return found.sort((a, b) => a.position - b.position)
+}
+
+const isFree = (record: Partition, { isBusy }: BalanceView) => record.assignment.length === 0 && !isBusy(record)
+
+function queueReplicas(balancer: Balancer, round: Round, view: BalanceView): void {
+  balancer.due = null
+  if (!isUneven(storersOf(balancer, round).map(nodeId => loadOf(round.loads, nodeId).copies))) return
+  for (const { topic, partition, segment } of openSegments(round)) {
+    if (view.takesTurns(topic) || balancer.moved.replicas.has(partitionKey(partition))) continue
+    balancer.queue.push({ partition, from: segment.writer, to: segment.writer })
+  }
+}
+
+function startQueued(balancer: Balancer, round: Round, view: BalanceView, { partition, from, to }: Queued): void {
+  const key = partitionKey(partition)
+  const record = round.metadata.partition(partition)
+  const segment = openSegmentOf(record)
+  if (record === null || segment?.writer !== from || !isFree(record, view) || balancer.underWay.has(key)) return
+  const next = place(round, partition, to)
+  if (next?.writer !== to || next.replicas.length < segment.replicas.length) return
+  if (from === to && !evensReplicas(round, segment, next)) return
+  balancer.moved[from === to ? 'replicas' : 'writer'].set(key, round.nowMs)
+  start(balancer, round, partition, segment, next)
+}
+
+/** Whether the nodes that get a replica then still have fewer than those that lose one had. */
+function evensReplicas({ loads }: Round, segment: Segment, next: Placement): boolean {
+  const only = (own: Pick<Placement, 'replicas'>, other: Pick<Placement, 'replicas'>) =>
+    own.replicas
+      .filter(({ nodeId }) => !other.replicas.some(replica => replica.nodeId === nodeId))
+      .map(({ nodeId }) => loadOf(loads, nodeId).copies)
+  const [gaining, losing] = [only(next, segment), only(segment, next)]
+  return gaining.length > 0 && meanOf(gaining) + 1 < meanOf(losing)
+}

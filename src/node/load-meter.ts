@@ -1,0 +1,94 @@
+/** Measures the traffic of the partitions that this node writes, for the balancer, and keeps what the controller last said of the balance. */
+import type { Chain } from '../chain/core.ts'
+import type { PartitionId } from '../chain/segment.ts'
+import {
+  type BalanceStatus,
+  busiestMax,
+  type LoadReport,
+  reportMs,
+  type Throughput,
+} from '../cluster/control/load-reports.ts'
+import type { NodeView } from './view.ts'
+
+/** Traffic that is this old has about a third of the weight of the newest. */
+const memoryMs = 10_000
+/** A controller that has said nothing for so long is gone, or of the previous release. */
+const statusLifeMs = 5000
+
+/** Sums that fade with time. Their quotient is a rate from the first second on. */
+interface Meter {
+  sample: number
+  countedIn: number
+  countedOut: number
+  bytesIn: number
+  bytesOut: number
+  seconds: number
+}
+
+type Metered = Pick<NodeView, 'ports' | 'isAlone'> & { readonly chain: Chain | null }
+
+export class LoadMeter {
+  readonly #node: Metered
+  /** By the partition's counters, so that a meter goes with its partition. */
+  readonly #meters = new WeakMap<Throughput, Meter>()
+  #sample = 0
+  #sampledMs: number | null = null
+  #told: { readonly status: BalanceStatus; readonly atMs: number } | null = null
+
+  constructor(node: Metered) {
+    this.#node = node
+  }
+
+  /** As the controller saw it at most a few seconds ago; null without word from it. */
+  get status(): BalanceStatus | null {
+    const told = this.#told
+    return told !== null && this.#node.ports.clock.monotonicMs() - told.atMs < statusLifeMs ? told.status : null
+  }
+
+  told(status: BalanceStatus): void {
+    const { clock, hooks } = this.#node.ports
+    this.#told = { status, atMs: clock.monotonicMs() }
+    hooks.onBalance?.(status)
+  }
+
+  /** Null unless a report is due. */
+  report(nowMs: number): LoadReport | null {
+    const before = this.#sampledMs
+    if (this.#node.isAlone || (before !== null && nowMs >= before && nowMs - before < reportMs)) return null
+    this.#sampledMs = nowMs
+    const report = this.#measure(Math.max(nowMs - (before ?? nowMs), 0))
+    return before === null ? null : report
+  }
+
+  #measure(elapsedMs: number): LoadReport {
+    const { chain, ports } = this.#node
+    const sample = ++this.#sample
+    const kept = Math.exp(-elapsedMs / memoryMs)
+    const busy: { partition: PartitionId; bytes: number }[] = []
+    let [bytesIn, bytesOut] = [0, 0]
+    for (const { partition, phase } of chain?.writers.values() ?? []) {
+      const counters = phase === 'stopped' ? undefined : ports.trafficOf?.(partition)
+      if (counters === undefined) continue
+      const meter = this.#meters.get(counters)
+      if (meter?.sample === sample) continue
+      if (meter?.sample !== sample - 1) {
+        const counted = { countedIn: counters.bytesIn, countedOut: counters.bytesOut }
+        this.#meters.set(counters, { sample, ...counted, bytesIn: 0, bytesOut: 0, seconds: 0 })
+        continue
+      }
+      meter.sample = sample
+      meter.bytesIn = meter.bytesIn * kept + counters.bytesIn - meter.countedIn
+      meter.bytesOut = meter.bytesOut * kept + counters.bytesOut - meter.countedOut
+      meter.seconds = meter.seconds * kept + elapsedMs / 1000
+      meter.countedIn = counters.bytesIn
+      meter.countedOut = counters.bytesOut
+      if (meter.seconds === 0) continue
+      const rateIn = Math.round(meter.bytesIn / meter.seconds)
+      const rateOut = Math.round(meter.bytesOut / meter.seconds)
+      bytesIn += rateIn
+      bytesOut += rateOut
+      if (rateIn + rateOut > 0) busy.push({ partition, bytes: rateIn + rateOut })
+    }
+    return { bytesIn, bytesOut, busiest: busy.sort((a, b) => b.bytes - a.bytes).slice(0, busiestMax) }
+  }
+}

@@ -1,0 +1,82 @@
+/** Load moves by rolls: to a node that joins, off a node that drains, and between nodes that serve different amounts. */
+import type { NodeId } from '../../../base/ids.ts'
+import { loadOf } from '../../../cluster/node-load.ts'
+import type { ClusterScenario } from '../run.ts'
+import { type Stage, story } from './stage.ts'
+import { drain, raiseLevel } from './voters.ts'
+
+const partitions = 12
+const quiet = { producers: 0, followers: 0, samplers: 0, producerPauseMs: 400 }
+
+const loadAt = ({ cluster }: Stage, nodeId: number) => loadOf(cluster.witness.reference.loads, nodeId as NodeId)
+
+const writersOf = ({ cluster }: Stage) => cluster.partitions.map(({ index }) => cluster.writerOf(index))
+
+const joins = story(
+  'new-node-takes-its-share',
+  'a fourth node joins while producers write: within 5 s it has a quarter of the writers and open replicas, and none of the history',
+  { tuning: { nodes: 3, partitions }, clients: { ...quiet, producerPauseMs: 100 } },
+  stage => {
+    const { cluster } = stage
+    stage.begin()
+    const firstNew = cluster.witness.reference.nextSegmentId
+    const nodeId = cluster.add()
+    stage.wait(5000)
+    const { writers, copies } = loadAt(stage, nodeId)
+    stage.promise(writers === partitions / 4, `the new node writes ${writers} of ${partitions} partitions`)
+    stage.promise(Math.abs(copies - (3 * partitions) / 4) <= 1, `the new node has ${copies} open replicas`)
+    const history = [...cluster.host(nodeId).disk.written.segments.keys()].filter(
+      id => id < firstNew && cluster.partitions.every(({ index }) => cluster.openSegment(index).id !== id),
+    )
+    stage.promise(history.length === 0, `segments ${history} were copied to the new node`)
+  },
+)
+
+const drains = story(
+  'draining-node-gives-up-its-open-segments',
+  'a node drains, and perhaps the controller changes: within 5 s the node has no open segment, as writer or as replica',
+  prng => ({ tuning: { nodes: 4, partitions, rotates: prng.chance(0.3) }, clients: quiet }),
+  stage => {
+    const { cluster, prng } = stage
+    stage.begin()
+    raiseLevel(stage)
+    const nodeId = stage.writer
+    drain(stage, nodeId)
+    if (prng.chance(0.5)) cluster.leader?.transfer(prng.pick(stage.everybody))
+    const isEmpty = () => loadAt(stage, nodeId).writers + loadAt(stage, nodeId).copies === 0
+    stage.promise(cluster.until(isEmpty, 5000), `node ${nodeId} still has ${JSON.stringify(loadAt(stage, nodeId))}`)
+    stage.untilWritten()
+  },
+)
+
+const steady = story(
+  'steady-load-moves-nothing',
+  'one node serves all busy partitions: they are spread out, and then nothing moves while the load only wavers',
+  { tuning: { nodes: 3, partitions, tickMs: 40 }, clients: { ...quiet, producerPauseMs: 2000 } },
+  stage => {
+    const { cluster, prng } = stage
+    const hot = stage.writer
+    const rates = writersOf(stage).map(writer => (writer === hot ? 6_000_000 : 0))
+    const small = rates.indexOf(0)
+    const serve = (seconds: number, waver: (index: number) => number) => {
+      for (let second = 0; second < seconds; second++) {
+        for (const [index, rate] of rates.entries()) {
+          const counters = stage.node(cluster.writerOf(index))?.trafficOf(index)
+          if (counters !== undefined) counters.bytesIn += Math.round(rate * (0.95 + 0.1 * prng.float()) + waver(index))
+        }
+        stage.wait(1000)
+      }
+    }
+    // Four busy partitions on three nodes leave one with two; a fifth and a sixth make it even.
+    rates[small] = 6_000_000
+    rates[writersOf(stage).findIndex(writer => writer !== hot && writer !== cluster.writerOf(small))] = 6_000_000
+    serve(12, () => 0)
+    const before = writersOf(stage)
+    const busy = stage.everybody.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
+    stage.promise(`${busy}` === '2,2,2', `the nodes serve ${busy} busy partitions`)
+    serve(30, index => (before[index] === hot && rates[index] === 0 ? 300_000 : 0))
+    stage.promise(`${writersOf(stage)}` === `${before}`, 'partitions moved although no node was 10 % off the mean')
+  },
+)
+
+export const balanceStories: readonly ClusterScenario[] = [joins, drains, steady]
