@@ -121,6 +121,7 @@ function requestOf(name: ApiName, version: number, { storage }: TestBroker): unk
     describeUserScramCredentials: { users: null },
     alterUserScramCredentials: { deletions: [{ name: 'a', mechanism: 1 }], upsertions: [] },
     updateFeatures: { featureUpdates: [] },
+    unregisterBroker: { brokerId: 99 },
     listTransactions: { stateFilters: [], producerIdFilters: [] },
     addPartitionsToTxn:
       version < 4
@@ -194,6 +195,7 @@ const expectedRefusals: { readonly [K in ApiName]?: KafkaErrorName } = {
   renewDelegationToken: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED',
   expireDelegationToken: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED',
   describeDelegationToken: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED',
+  unregisterBroker: 'BROKER_ID_NOT_REGISTERED',
 }
 
 test('there is one handler for every API of the table', () => {

@@ -89,9 +89,11 @@ import { saslAuthenticate, saslHandshake } from './handlers/sasl.ts'
 import { alterUserScramCredentials, describeUserScramCredentials } from './handlers/scram-credentials.ts'
 import { syncGroup } from './handlers/sync-group.ts'
 import { txnOffsetCommit } from './handlers/txn-offset-commit.ts'
+import { unregisterBroker } from './handlers/unregister-broker.ts'
 import { updateFeatures } from './handlers/update-features.ts'
 import { writeTxnMarkers } from './handlers/write-txn-markers.ts'
 import { backupHandlers } from './internal/backups.ts'
+import { changeNodeHandler } from './internal/change-node.ts'
 import { stagingHandlers } from './internal/compaction.ts'
 import { giveUpHandler } from './internal/give-up.ts'
 import { listNodesHandler } from './internal/list-nodes.ts'
@@ -161,6 +163,7 @@ export const handlers: readonly Handler[] = [
   describeUserScramCredentials,
   alterUserScramCredentials,
   updateFeatures,
+  unregisterBroker,
   listTransactions,
   describeLogDirs,
   electLeaders,
@@ -304,6 +307,7 @@ export class Broker implements AsyncDisposable {
     }
     const forTools = [
       giveUpHandler,
+      changeNodeHandler,
       listNodesHandler,
       sweepHandler(() => storage.sweeping?.() ?? null),
       recoverHandler(storage.recovery, forwarder),

@@ -182,6 +182,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     const { responses } = await ask(apis.alterPartitionReassignments, 1, { topics })
     return errorIn(responses[0]?.partitions[0])
   },
+  BROKER_ID_NOT_REGISTERED: async () => errorIn(await testBroker().ask(apis.unregisterBroker, 0, { brokerId: 99 })),
   INVALID_UPDATE_VERSION: async () => {
     const featureUpdates = [{ feature: 'transaction.version', maxVersionLevel: 3 }]
     return errorIn(await testBroker().ask(apis.updateFeatures, 2, { featureUpdates }))

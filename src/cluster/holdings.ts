@@ -5,6 +5,7 @@ import {
   fenceQuorumOf,
   isArchived,
   isGivenUp,
+  isStored,
   type Partition,
   type PartitionId,
   type Replica,
@@ -60,7 +61,7 @@ export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holding
           if (segment.writer === nodeId || own !== undefined) open.push({ topic, partition, segment })
         }
         if (segment.state !== 'sealed' || own === undefined || !exists(nodes, own)) continue
-        if (isArchived(segment)) {
+        if (isArchived(segment) || isStored(segment)) {
           bytesInStore += segment.bytes
           continue
         }
@@ -84,6 +85,7 @@ export interface SoleRange {
 
 /** Whether acknowledged records of the segment may be on no disk but this node's. */
 export function dependsOn(nodes: Nodes, segment: Segment, nodeId: NodeId): boolean {
+  if (isStored(segment)) return false
   const existing = segment.replicas.filter(replica => exists(nodes, replica))
   if (!existing.some(replica => replica.nodeId === nodeId)) return false
   if (segment.end === null) return existing.length - 1 < fenceQuorumOf(segment)

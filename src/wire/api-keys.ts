@@ -78,6 +78,7 @@ import { saslHandshakeRequest, saslHandshakeResponse } from './messages/sasl-han
 import { isFlexible, type Message } from './messages/schema.ts'
 import { syncGroupRequest, syncGroupResponse } from './messages/sync-group.ts'
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from './messages/txn-offset-commit.ts'
+import { unregisterBrokerRequest, unregisterBrokerResponse } from './messages/unregister-broker.ts'
 import { updateFeaturesRequest, updateFeaturesResponse } from './messages/update-features.ts'
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from './messages/write-txn-markers.ts'
 
@@ -189,6 +190,7 @@ export const apis = {
     alterUserScramCredentialsResponse,
   ),
   updateFeatures: api('UpdateFeatures', updateFeaturesRequest, updateFeaturesResponse),
+  unregisterBroker: api('UnregisterBroker', unregisterBrokerRequest, unregisterBrokerResponse),
   listTransactions: api('ListTransactions', listTransactionsRequest, listTransactionsResponse),
   ...transactionApis,
   saslHandshake: api('SaslHandshake', saslHandshakeRequest, saslHandshakeResponse),

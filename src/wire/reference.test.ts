@@ -327,6 +327,7 @@ const compared: readonly string[] = [
   'UpdateFeatures eebf2b79888287db 81897d4112984cd7',
   'DescribeCluster f9998ea8782e31cb 05f93aa4dd4af592',
   'DescribeProducers 9d5145e80e5d2422 18549231033c56b7',
+  'UnregisterBroker c76ddf99306e80fa d4511551f7f20081',
   'DescribeTransactions 1a9ce378c408253d ccced735a76795e2',
   'ListTransactions b688aa6413ca1af1 fa0d8d9a8245a413',
   'ListConfigResources 4cb5459e45f2ec50 ede32d53818177ee',

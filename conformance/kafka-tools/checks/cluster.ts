@@ -51,6 +51,7 @@ const RANGES: Readonly<Record<string, string>> = {
   'UpdateFeatures(57)': '0 to 2',
   'DescribeCluster(60)': '0 to 2',
   'DescribeProducers(61)': '0',
+  'UnregisterBroker(64)': '0',
   'ListTransactions(66)': '0 to 2',
   'ListConfigResources(74)': '0 to 1',
   'DescribeTopicPartitions(75)': '0',

@@ -124,6 +124,7 @@ test('who may do nothing is told so by every API with a rule', async () => {
       return errorIn((await ask(apis.alterUserScramCredentials, 0, request)).results[0])
     },
     updateFeatures: async () => errorIn(await ask(apis.updateFeatures, 2, { featureUpdates: [] })),
+    unregisterBroker: async () => errorIn(await ask(apis.unregisterBroker, 0, { brokerId: 99 })),
     listTransactions: async () => null,
     addPartitionsToTxn: async () => {
       const v3AndBelowTopics = [{ name: 'secret', partitions: [0] }]

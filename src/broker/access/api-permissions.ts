@@ -96,6 +96,7 @@ export const accessRules = {
   describeUserScramCredentials: clusterRule('DESCRIBE'),
   alterUserScramCredentials: clusterRule('ALTER'),
   updateFeatures: clusterRule('ALTER'),
+  unregisterBroker: clusterRule('ALTER'),
   listTransactions: { open: 'each is told to who may describe it' },
   addPartitionsToTxn: transactionRule('WRITE'),
   addOffsetsToTxn: transactionRule('WRITE'),

@@ -1,14 +1,11 @@
 /** `cluster give-up`: lists the records of which no replica is left or all are corrupt, and gives them up with `--accept-data-loss`. */
 import { exitCodes } from '../../base/errors.ts'
 import { giveUpApi } from '../../broker/internal/give-up.ts'
-import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { withBroker } from '../client/broker-ask.ts'
-import { parseBrokers } from '../client/brokers.ts'
-import { unreachable } from '../client/unreachable.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, printable, show, tableOf } from '../terminal/output.ts'
+import { askAny } from './ask-any.ts'
 
 interface Flags extends BrokerFlags, OutputFlags {
   readonly topic?: string
@@ -28,7 +25,11 @@ const exitCodeOf: Readonly<Record<string, number>> = {
 export async function giveUp(flags: Flags): Promise<void> {
   const { topic, partition = -1, acceptDataLoss: acceptsLoss = false } = flags
   if (partition >= 0 && topic === undefined) throw new CliError(exitCodes.usage, '--partition needs --topic')
-  const { errorCode, errorMessage, ranges } = await ask(flags, { topic: topic ?? null, partition, acceptsLoss })
+  const { errorCode, errorMessage, ranges } = await askAny({ brokers: flags.brokers, waitMs: answerMsMax }, giveUpApi, {
+    topic: topic ?? null,
+    partition,
+    acceptsLoss,
+  })
   const error = kafkaErrorName(errorCode)
   const rows = ranges.map(({ isGivenUp, isCorrupt, end, ...range }) => ({
     ...range,
@@ -66,27 +67,6 @@ function nextStep({ topic, partition, end, corrupt }: Row): string {
   if (!corrupt) return printable(`the open segment of ${name} is lost; run tidelog cluster recover ${flags}`)
   const first = end === null ? 'restart its node to seal it, then ' : ''
   return printable(`a segment of ${name} is corrupt; ${first}run tidelog cluster give-up ${flags}`)
-}
-
-/** At the first broker that answers at all. */
-async function ask({ brokers }: Flags, body: { topic: string | null; partition: number; acceptsLoss: boolean }) {
-  const failures: CliError[] = []
-  for (const address of parseBrokers(brokers)) {
-    try {
-      await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] }))
-    } catch (error) {
-      failures.push(unreachable([address], error))
-      continue
-    }
-    return withBroker(address, broker => broker.ask(giveUpApi, 0, body), answerMsMax).catch(() => {
-      throw new CliError(
-        exitCodes.runtime,
-        'the broker did not respond: it is not tidelog, is an older release, or has stopped',
-      )
-    })
-  }
-  const denied = failures.find(({ exitCode }) => exitCode === exitCodes.denied)
-  throw denied ?? new CliError(exitCodes.unreachable, failures.map(({ message }) => message).join('; '))
 }
 
 interface Row {

@@ -38,6 +38,7 @@ export interface ClusterNote {
   /** For programs; never changes its meaning. */
   readonly code:
     | 'CLOCK_SKEW'
+    | 'DRAINING'
     | 'ONE_REPLICA'
     | 'MIN_INSYNC_ONE'
     | 'QUORUM_IN_ONE_RACK'

@@ -73,6 +73,7 @@ export type AskedEvent =
       readonly start: number
     }
   | ({ readonly event: 'lost records given up' } & Offsets)
+  | { readonly event: 'node draining' | 'node undrained' | 'node lost' | 'node removed'; readonly broker: number }
   | { readonly event: 'group deleted'; readonly group: string; readonly offsets: number }
   | { readonly event: 'offsets deleted'; readonly group: string; readonly offsets: number }
 

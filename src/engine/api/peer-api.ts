@@ -32,6 +32,7 @@ export const peerKeys = {
   readSeal: 20_026,
   rollSegment: 20_027,
   nodeHealth: 20_028,
+  changeNode: 20_036,
   listNodes: 20_040,
 } as const
 

@@ -23,6 +23,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
 import type { ClusterProblem, Findings } from './cluster-findings.ts'
+import type { DepartureService } from './departures.ts'
 import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
 import type {
@@ -120,6 +121,7 @@ export interface Storage {
 
 /** What health needs to know beside nodes and partitions. */
 export interface Health {
+  readonly departures: DepartureService
   /** An internal topic gets so many replicas as soon as there are nodes for them. Until it has, the cluster is not healthy. */
   expectReplicas(topicName: string, replicas: number): void
   /** The replication factor that a topic is about to be given; 0 where it has what it should. */

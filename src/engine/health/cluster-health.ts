@@ -16,6 +16,7 @@ import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
 import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { CorruptionReport } from '../api/services.ts'
 import type { Health, OtherCopies, Storage, Topic } from '../api/storage.ts'
+import { Departures } from '../departures.ts'
 import { ReplicaCensus } from '../partition/replica-census.ts'
 import { skewTexts } from './clock-skew.ts'
 import { viewCluster } from './cluster-view.ts'
@@ -37,6 +38,7 @@ const loggedMax = 1000
 
 export class ClusterHealth implements Health {
   readonly census: ReplicaCensus
+  readonly departures: Departures
   readonly #parts: ClusterHealthParts
   readonly #expected = new Map<string, number>()
   /** What holds and has been logged. */
@@ -47,6 +49,7 @@ export class ClusterHealth implements Health {
   constructor(parts: ClusterHealthParts) {
     this.#parts = parts
     this.#logs = new Debounce(parts.clock, logDelayMs, () => this.#log())
+    this.departures = new Departures(parts.clock, parts.node)
     this.census = new ReplicaCensus(parts.clock, parts.node)
   }
 

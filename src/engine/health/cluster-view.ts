@@ -21,6 +21,7 @@ import {
   nodesText,
   statusOf,
 } from '../api/cluster-findings.ts'
+import { type Drain, drainText } from '../api/departures.ts'
 import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
 import type { ClusterNode, PartitionStore, Storage, Topic } from '../api/storage.ts'
 import { corruptionProblems } from './corruption-report.ts'
@@ -77,6 +78,8 @@ export interface ClusterView {
   /** The gravest first. */
   readonly problems: readonly ClusterProblem[]
   readonly notes: readonly ClusterNote[]
+  /** Of nodes that are draining or lost. */
+  readonly drains: readonly Drain[]
   /** The first of each; `partitions` and `problems` count all. */
   readonly affected: readonly AffectedPartition[]
   readonly lost: readonly LostRange[]
@@ -134,6 +137,8 @@ export function viewCluster(
   const survey = new Survey(nodes, affectedMax, corruption.segments)
   for (const topic of topics) survey.add(topic, storage.health?.replicasDue(topic) ?? 0)
   const ofMembers = storage.health?.findings() ?? { problems: [], notes: [] }
+  const drains = naming(storage.health?.departures.drains() ?? [], affectedMax > 0 ? topics : [])
+  const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
   const advice = storage.recovery?.watch.advice ?? null
   const noQuorum: ClusterProblem = {
     code: 'NO_QUORUM',
@@ -162,10 +167,21 @@ export function viewCluster(
     unplacedOpen: survey.unplacedOpen,
     withLostRecords: survey.unreadable.lost,
     problems,
-    notes: [...survey.notes(), ...ofMembers.notes],
+    notes: [...ofDrains, ...survey.notes(), ...ofMembers.notes],
+    drains,
     affected: survey.affected,
     lost: survey.lost,
   }
+}
+
+/** The drains without the names of any topics but these. */
+function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Drain[] {
+  if (drains.length === 0) return drains
+  const names = new Set(topics.map(({ name }) => name))
+  return drains.map(drain => ({
+    ...drain,
+    obstacles: drain.obstacles.map(one => ({ ...one, topics: one.topics.filter(name => names.has(name)) })),
+  }))
 }
 
 /** Sums up the partitions of a cluster. */

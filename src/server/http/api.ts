@@ -271,6 +271,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
       }) => ({
         id: nodeId,
         up: isUp,
+        state: view.drains.find(drain => drain.nodeId === nodeId)?.state ?? 'active',
         controller: isController,
         voter: isVoter,
         rack,
@@ -294,6 +295,11 @@ async function describeCluster({ see, engine, doors }: Seen) {
     missingBytes,
     problems,
     notes,
+    drains: view.drains.map(({ nodeId, isRemovable, ...drain }) => ({
+      node: nodeId,
+      ...drain,
+      removable: isRemovable,
+    })),
     lost: lost.map(({ topic, partition, base: start, end, bytes }) => ({ topic, partition, start, end, bytes })),
     affected: affected.map(({ topic, partition: { index, leader, replicas, inSyncReplicas, redundancy }, why }) => ({
       topic,

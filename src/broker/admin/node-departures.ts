@@ -1,0 +1,27 @@
+/** What UnregisterBroker and the command line's request share: the ACL, the change and its line in the log. */
+import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
+import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import { tell } from '../request/audit.ts'
+import type { RequestContext } from '../request/context.ts'
+
+const events = {
+  draining: 'node draining',
+  active: 'node undrained',
+  lost: 'node lost',
+  removed: 'node removed',
+} as const
+
+export async function changeNode(context: RequestContext, request: DepartureRequest): Promise<DepartureResult> {
+  const { access, storage } = context.parts
+  const rule = accessRules.unregisterBroker
+  if (!access.check(context.principal, rule, clusterResource)) {
+    return { error: rule.refusal, message: 'this needs the ALTER operation on the cluster', isChanged: false }
+  }
+  const departures = storage.health?.departures
+  if (departures === undefined)
+    return { error: 'BROKER_ID_NOT_REGISTERED', message: 'there is no cluster', isChanged: false }
+  const result = await departures.change(request)
+  const state = departures.stateOf(request.nodeId)
+  if (result.isChanged && state !== 'unknown') tell(context, { event: events[state], broker: request.nodeId })
+  return result
+}

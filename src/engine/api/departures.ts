@@ -1,0 +1,73 @@
+/** Draining and removing nodes, as the broker and the health report see it. */
+import { bytesText } from '../../base/bytes-text.ts'
+import type { NodeId } from '../../base/ids.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { namesText } from './cluster-findings.ts'
+
+/** Something that keeps a drain from going on, or slows it. */
+export interface Obstacle {
+  /** For programs; never changes its meaning. */
+  readonly code: 'TOO_FEW_NODES' | 'NO_TARGET' | 'NO_SOURCE' | 'THROTTLED' | 'NO_LEADER' | 'VOTING'
+  readonly message: string
+  readonly topics: readonly string[]
+}
+
+/** How far a node is that is draining or lost. */
+export interface Drain {
+  readonly nodeId: NodeId
+  readonly state: 'draining' | 'lost'
+  /** Partitions that it leads. */
+  readonly leads: number
+  /** Open segments that it writes or has a replica of. */
+  readonly openSegments: number
+  /** Sealed segments that need more replicas on other nodes, and their bytes. */
+  readonly segmentsToCopy: number
+  readonly bytesToCopy: number
+  /** Of its segments that the object store has whole. They are not waited for. */
+  readonly bytesInStore: number
+  readonly obstacles: readonly Obstacle[]
+  readonly isRemovable: boolean
+}
+
+export const departureActions = ['describe', 'drain', 'undrain', 'remove', 'remove dead'] as const
+
+export interface DepartureRequest {
+  readonly nodeId: NodeId
+  readonly action: (typeof departureActions)[number]
+  readonly acceptsDataLoss?: boolean
+}
+
+export interface DepartureResult {
+  readonly error: KafkaErrorName
+  readonly message: string | null
+  /** Whether the request changed the node's state. */
+  readonly isChanged: boolean
+}
+
+export interface DepartureService {
+  /** Of all nodes that are draining or lost. */
+  drains(): readonly Drain[]
+  /** `unknown`: the cluster never had it. */
+  stateOf(nodeId: NodeId): 'active' | 'draining' | 'lost' | 'removed' | 'unknown'
+  /** Any request may be repeated. */
+  change(request: DepartureRequest): Promise<DepartureResult>
+}
+
+/** A drain in one line. */
+export function drainText(drain: Drain): string {
+  const { nodeId, state, leads, openSegments, segmentsToCopy, bytesToCopy, bytesInStore, obstacles } = drain
+  const inStore = bytesInStore > 0 ? [`${bytesText(bytesInStore)} in the object store`] : []
+  if (drain.isRemovable) {
+    return `node ${nodeId} is ${state === 'lost' ? 'lost' : 'drained'}: tidelog cluster remove ${nodeId} removes it`
+  }
+  const parts = [
+    leads === 0 ? 'it leads nothing' : `it leads ${counted(leads, 'partition')}`,
+    ...(openSegments > leads ? [`${counted(openSegments, 'open segment')} to roll`] : []),
+    ...(segmentsToCopy > 0 ? [`${bytesText(bytesToCopy)} to copy`] : []),
+    ...inStore,
+  ]
+  const whys = obstacles.map(({ message, topics }) => `; ${message}${namesText(topics, topics.length)}`)
+  return `node ${nodeId} is ${state}: ${parts.join(', ')}${whys.join('')}`
+}
+
+const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`

@@ -1,0 +1,124 @@
+/**
+ * Carries out an operator's drain, undrain or removal, on any node. The metadata has the rules (`cluster/departures.ts`), and the
+ * controller does the work of a drain. A request that is cut short leaves the node in a state from which it can be repeated.
+ */
+import type { NodeId } from '../base/ids.ts'
+import { type CommandOf, elastic } from '../cluster/commands.ts'
+import { hasLeft, whyNotState } from '../cluster/departures.ts'
+import type { Refused } from '../cluster/outcome.ts'
+import { type Clock, sleep } from '../io/clock.ts'
+import type { Node } from '../node/node.ts'
+import { nodesText } from './api/cluster-findings.ts'
+import {
+  type DepartureRequest,
+  type DepartureResult,
+  type DepartureService,
+  type Drain,
+  drainText,
+} from './api/departures.ts'
+import { isUndecided } from './api/faults.ts'
+import { outdatedNodes, raiseLevelPastDownNodes } from './api/propose-at-level.ts'
+import { drainOf } from './health/drain-progress.ts'
+
+/** A removal waits so long for rolls and for the quorum, which take moments. It does not wait for copies. */
+const settleMsMax = 10_000
+const pollMs = 100
+/** Metrics ask often, and each look goes through all segments. */
+const keptMs = 1000
+
+const unchanged: DepartureResult = { error: 'NONE', message: null, isChanged: false }
+const failed = (error: DepartureResult['error'], message: string) => ({ error, message, isChanged: false })
+
+export class Departures implements DepartureService {
+  readonly #clock: Clock
+  readonly #node: () => Node
+  #kept: { readonly applied: number; readonly untilMs: number; readonly drains: readonly Drain[] } | null = null
+
+  constructor(clock: Clock, node: () => Node) {
+    this.#clock = clock
+    this.#node = node
+  }
+
+  drains(): readonly Drain[] {
+    const node = this.#node()
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#kept?.applied === node.applied && nowMs < this.#kept.untilMs) return this.#kept.drains
+    const drains = [...node.metadata.nodes].flatMap(([id, { state }]) =>
+      state === 'active' ? [] : [drainOf(node, id, state)],
+    )
+    this.#kept = { applied: node.applied, untilMs: nowMs + keptMs, drains }
+    return drains
+  }
+
+  stateOf(nodeId: NodeId): ReturnType<DepartureService['stateOf']> {
+    const { metadata } = this.#node()
+    return metadata.nodes.get(nodeId)?.state ?? (hasLeft(metadata, nodeId) ? 'removed' : 'unknown')
+  }
+
+  async change(request: DepartureRequest): Promise<DepartureResult> {
+    const node = this.#node()
+    if (!node.isAlone && !(await node.catchUp())) {
+      return failed('REQUEST_TIMED_OUT', 'this node cannot reach a majority of the cluster')
+    }
+    try {
+      return await this.#change(request)
+    } catch (error) {
+      if (isUndecided(error)) return failed('REQUEST_TIMED_OUT', `${error.message}; try again`)
+      throw error
+    }
+  }
+
+  async #change({ nodeId, action, acceptsDataLoss = false }: DepartureRequest): Promise<DepartureResult> {
+    const state = this.stateOf(nodeId)
+    if (state === 'unknown') return failed('BROKER_ID_NOT_REGISTERED', `there is no node ${nodeId}`)
+    if (action === 'drain') return this.#become({ nodeId, state: 'draining' })
+    if (action === 'undrain') return this.#become({ nodeId, state: 'active' })
+    // The response to a removal is lost when the removed node itself took the request, and the client repeats it.
+    if (action === 'describe' || state === 'removed') return unchanged
+    if (state === 'active' && action === 'remove') {
+      const { openSegments, segmentsToCopy } = drainOf(this.#node(), nodeId, 'draining')
+      const todo = `run tidelog cluster drain ${nodeId} --wait first, or add --dead if its disk is lost for good`
+      if (openSegments + segmentsToCopy > 0) return failed('INVALID_REQUEST', `node ${nodeId} is still in use: ${todo}`)
+    }
+    const isDead = action === 'remove dead' || state === 'lost'
+    const first = await this.#become({ nodeId, state: isDead ? 'lost' : 'draining', acceptsDataLoss })
+    if (first.error !== 'NONE') return first
+    const removed = await this.#remove(nodeId)
+    return { ...removed, isChanged: removed.isChanged || first.isChanged }
+  }
+
+  async #remove(nodeId: NodeId): Promise<DepartureResult> {
+    const untilMs = this.#clock.monotonicMs() + settleMsMax
+    for (;;) {
+      const drain = this.drains().find(one => one.nodeId === nodeId)
+      if (drain === undefined || drain.isRemovable) return this.#become({ nodeId, state: 'removed' })
+      if (drain.segmentsToCopy > 0 || this.#clock.monotonicMs() >= untilMs) {
+        return failed('INVALID_REQUEST', `it cannot be removed yet; ${drainText(drain)}`)
+      }
+      await sleep(this.#clock, pollMs)
+    }
+  }
+
+  async #become(change: Omit<CommandOf<'setNodeState'>, 'do'>): Promise<DepartureResult> {
+    const node = this.#node()
+    const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
+    const isSo = () => this.stateOf(change.nodeId) === change.state
+    if (isSo()) return unchanged
+    const refusal = whyNotState(node.metadata, command) ?? (await this.#raiseLevel(change.state === 'lost'))
+    const outcome = refusal ?? (await node.propose(command))
+    if (outcome.ok) return { ...unchanged, isChanged: true }
+    if (isSo()) return unchanged
+    return failed(outcome.error === 'UNKNOWN' ? 'BROKER_ID_NOT_REGISTERED' : 'INVALID_REQUEST', outcome.message)
+  }
+
+  /** A dead node cannot be upgraded, so its removal passes over the nodes that are down. */
+  async #raiseLevel(passesOverDown: boolean): Promise<Refused | null> {
+    const node = this.#node()
+    const old = outdatedNodes(node.metadata, elastic).filter(
+      nodeId => !passesOverDown || node.metadata.nodes.get(nodeId)?.isUp === true,
+    )
+    if (old.length === 0) return raiseLevelPastDownNodes(node, elastic)
+    const message = `${nodesText(old)} ${old.length === 1 ? 'runs' : 'run'} an earlier release: upgrade all nodes first`
+    return { ok: false, error: 'FEATURE', message }
+  }
+}
