@@ -23,7 +23,7 @@ const nodeIdMax = 2 ** 31 - 1
  */
 export const noDisk = '0'.repeat(32) as DiskId
 
-const noRecord: PeerRecord = { diskId: noDisk, host: '', port: 0 }
+const noRecord = (): PeerRecord => ({ diskId: noDisk, host: '', port: 0 })
 
 /** The outcome is the id. A disk that asks again gets the same one; only an operator can have an id used for a second disk. */
 export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>): Outcome {
@@ -38,10 +38,10 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
   if (nodeId > nodeIdMax) return refused('INVALID', 'the highest node id is in use; choose a free one with --node-id')
   // A founder that is down cannot record its own address, and the new node has no other way to learn it.
   for (const { nodeId, host, port } of known) {
-    if (!peers.has(nodeId) && !removedNodes.has(nodeId)) peers.set(nodeId, { ...noRecord, host, port })
+    if (!peers.has(nodeId) && !removedNodes.has(nodeId)) peers.set(nodeId, { ...noRecord(), host, port })
   }
-  if (given !== undefined && given !== nodeId) peers.set(given, noRecord)
-  peers.set(nodeId, { ...(peers.get(nodeId) ?? noRecord), diskId })
+  if (given !== undefined && given !== nodeId) peers.set(given, noRecord())
+  peers.set(nodeId, { ...(peers.get(nodeId) ?? noRecord()), diskId })
   return done(nodeId)
 }
 
@@ -59,11 +59,11 @@ export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAd
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
-  metadata.peers.set(nodeId, { ...(metadata.peers.get(nodeId) ?? noRecord), host, port })
+  metadata.peers.set(nodeId, { ...(metadata.peers.get(nodeId) ?? noRecord()), host, port })
   return done()
 }
 
 /** A cluster that was restored beside the original must not connect to the original's nodes. Running nodes record theirs again. */
 export function forgetPeerAddresses({ peers }: Metadata): void {
-  for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord, diskId })
+  for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord(), diskId })
 }

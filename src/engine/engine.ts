@@ -85,6 +85,8 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #services: Services
   /** The node goes on as another boot than the one that it introduced itself as. */
   onRenamed: () => void = () => {}
+  /** The metadata has changed, or has become that of the cluster's present life. */
+  onApplied: () => void = () => {}
   readonly #io: EngineIo
   readonly #settings: EngineSettings
   readonly #hooks: EngineHooks
@@ -185,16 +187,18 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   /** A member of a cluster: recovers what its disk holds. Topics are there as far as it knew them; `begin` has it take part. */
-  static join(io: EngineIo, settings: EngineSettings, hooks: EngineHooks, cluster: ClusterPart): Promise<Engine> {
+  static async join(io: EngineIo, settings: EngineSettings, hooks: EngineHooks, cluster: ClusterPart): Promise<Engine> {
     const journal = { ...settings.log.journal, statesCopies: true }
+    let engine: Engine | null = null
     const clock = new ClusterClock({
       clock: io.clock,
       nodeId: cluster.identity.nodeId as NodeId,
       network: cluster.network,
-      others: () => cluster.nodeIds().filter(nodeId => nodeId !== cluster.identity.nodeId),
+      others: () => engine?.node.others ?? cluster.nodeIds().filter(nodeId => nodeId !== cluster.identity.nodeId),
       onSkew: skew => hooks.onEvent?.({ event: 'clocks', problems: skewTexts(skew) }),
     })
-    return Engine.#recover({ ...io, clock }, { ...settings, log: { ...settings.log, journal } }, hooks, cluster)
+    engine = await Engine.#recover({ ...io, clock }, { ...settings, log: { ...settings.log, journal } }, hooks, cluster)
+    return engine
   }
 
   static async #recover(
@@ -288,7 +292,9 @@ export class Engine implements Storage, AsyncDisposable {
     })
     this.identity = await noteSegmentId(this.identity, restored, this.#store)
     const { identity } = this
-    const isRestored = identity.newLife === sameEra && nodeIds().length > 0
+    // The settings of a standalone node that others have joined name no other node.
+    const wasOneOfSeveral = this.clusterClock !== null && (restored.snapshot?.membership.length ?? 0) > 1
+    const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
     // Every backup may lack acknowledged records. If that disqualified their replicas, no relaxed segment could be recovered.
     const wasClean = identity.wasStopped || isRestored
     const boot = { identity, wasClean, isRestored }
@@ -317,6 +323,7 @@ export class Engine implements Storage, AsyncDisposable {
           onReadable: ({ topicId, index }, end) => this.#topics.byId(topicId)?.partitions[index]?.advanced(end),
           onApplied: () => {
             if (this.#topics.hasNewDefaults) this.#follow(null)
+            this.onApplied()
             this.#news.update(this.node)
           },
           onLeader: () => {
@@ -573,6 +580,7 @@ export class Engine implements Storage, AsyncDisposable {
 
   #serve(): void {
     this.node.lifeBegun()
+    this.onApplied()
     this.#services.start(() => this.#whenServing())
     this.#registered.resolve()
   }

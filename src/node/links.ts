@@ -57,6 +57,8 @@ export class Links {
   readonly founders: readonly NodeId[]
   readonly #nodeIds: Set<NodeId>
   readonly #links = new Map<NodeId, Link>()
+  /** Whether one node knows where the other is. A connection begins when one of the two does; `meet` looks again. */
+  finds: (from: NodeId, to: NodeId) => boolean = () => true
   /** Nodes of different sides do not reach each other. */
   #sides: ReadonlyMap<NodeId, number> = new Map()
   /** Nor do these two, until the next `part`. */
@@ -92,6 +94,10 @@ export class Links {
   /** Cuts the connection between two nodes, and no other. */
   separate(pair: readonly NodeId[]): void {
     this.#separated = pair
+    this.meet()
+  }
+
+  meet(): void {
     for (const link of this.#links.values()) link.meet()
   }
 
@@ -178,7 +184,8 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
 
   /** Connects with everybody who can be reached, and leaves all others. */
   meet(): void {
-    for (const nodeId of this.#links.nodeIds) {
+    const { nodeIds, finds } = this.#links
+    for (const nodeId of nodeIds) {
       if (nodeId === this.nodeId) continue
       const other = this.#links.at(nodeId)
       const canReach =
@@ -189,7 +196,8 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
         this.#links.areTogether(this.nodeId, nodeId)
       const connection = this.#connections.get(nodeId)
       if (!canReach) this.#leave(nodeId)
-      else if (connection === undefined) this.#connect(other)
+      else if (connection === undefined && (finds(this.nodeId, nodeId) || finds(nodeId, this.nodeId)))
+        this.#connect(other)
     }
   }
 

@@ -11,6 +11,7 @@ import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { Engine } from '../engine/engine.ts'
+import type { KnownNodes } from '../engine/joining/known-nodes.ts'
 import type { EngineIo } from '../engine/settings.ts'
 import type { ArchiveEvent } from '../engine/tiering/parts.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
@@ -44,6 +45,7 @@ export class Backend implements AsyncDisposable {
   readonly #faults: RateLimitedLog
   readonly #log: Logger
   readonly #peers: PeerLinks | null
+  readonly #known: KnownNodes | null
   readonly #onFatal: (error: Error) => void
 
   private constructor(engine: Engine, broker: Broker, faults: RateLimitedLog, options: BackendOptions) {
@@ -53,6 +55,7 @@ export class Backend implements AsyncDisposable {
     this.#log = options.log.child({ component: 'cluster' })
     this.#peers = options.cluster?.peers ?? null
     this.#onFatal = options.onFatal
+    this.#known = options.cluster?.attach?.(engine, error => options.onFatal(asError(error))) ?? null
     engine.onRenamed = () => this.#meet()
   }
 
@@ -86,7 +89,10 @@ export class Backend implements AsyncDisposable {
     if (this.#peers === null) return
     const refuseLostDisks = () => this.#peers?.refuseDisks?.(this.engine.node.metadata.lostDisks)
     refuseLostDisks()
-    this.engine.onChange(refuseLostDisks)
+    this.engine.onApplied = () => {
+      refuseLostDisks()
+      this.#known?.follow(this.engine.node)
+    }
     this.#meet()
     this.engine.begin(addresses)
     const { whenRefused } = this.#peers
@@ -124,6 +130,7 @@ export class Backend implements AsyncDisposable {
     return whileAlive(async () => {
       await this.broker.close()
       await this.engine.close()
+      await this.#known?.settled()
     })
   }
 

@@ -4,17 +4,25 @@
  * other.
  */
 
+import type { NodeId } from '../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../cluster/commands.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
+import { noDisk } from '../cluster/losses.ts'
+import type { Engine } from '../engine/engine.ts'
+import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
+import { KnownNodes, loadPeersFile } from '../engine/joining/known-nodes.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import type { NodeSettings } from '../node/ports.ts'
+import type { Address } from '../platform/sockets/address.ts'
+import { type Admitted, anyNode } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'
 import { findCluster } from './peers/founding.ts'
+import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { type PeerIdentity, Peers } from './peers/network.ts'
 import type { PeerTransport } from './peers/transport.ts'
-import type { ClusterSettings } from './settings/cluster-settings.ts'
+import { type ClusterSettings, foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 export interface ClusterOptions {
   readonly settings: ClusterSettings
@@ -41,31 +49,108 @@ export interface ClusterPlace {
   readonly peers: PeerLinks
   /** Where they are others than those of a node in production. */
   readonly settings?: NodeSettings
+  /** Lets other nodes join, and returns what has the connections follow the metadata. Left out where the nodes have no addresses. */
+  readonly attach?: (engine: Engine, onFailure: (error: unknown) => void) => KnownNodes
 }
 
 /** Null when `signal` came first. */
 export type EnterCluster = (options: ClusterOptions) => Promise<ClusterPlace | null>
 
 export async function enterCluster(options: ClusterOptions): Promise<(ClusterPlace & { peers: Peers }) | null> {
-  const { settings, disk, clock, random, log } = options
-  const { nodeId, nodes, listen, secret } = settings
-  const others = nodes.filter(node => node.nodeId !== nodeId).map(node => ({ nodeId: node.nodeId, ...node.address }))
-  const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
-  const before = await loadIdentity(disk)
-  const self = before === null ? undefined : introductionOf(before)
-  const { transport } = options
-  const parts = { clock, random, log, featureLevels, self, ...(transport !== undefined && { transport }) }
-  const address = nodes.find(node => node.nodeId === nodeId)?.address
-  const peers = await Peers.listen({ nodeId, listen, address, peers: others, secret }, parts)
+  const { settings, disk } = options
+  let identity = await loadIdentity(disk)
+  if (identity === null && settings.join !== undefined) {
+    identity = await join(settings.join, options)
+    if (identity === null) return null
+  }
+  const nodeId = identity?.nodeId ?? (settings.nodeId === anyNode ? firstNodeId : settings.nodeId)
+  const peers = await listen(options, nodeId, identity === null ? undefined : introductionOf(identity))
   try {
-    if (before !== null) return { identity: before, peers }
-    const identity = await firstIdentity(peers, options)
-    if (identity === null) await peers.close()
-    else peers.introduce(introductionOf(identity))
-    return identity === null ? null : { identity, peers }
+    identity ??= await firstIdentity(peers, options)
+    if (identity !== null) peers.introduce(introductionOf(identity))
+    if (identity !== null && (await findOthers(peers, identity, options))) {
+      return { identity, peers, ...(settings.isOneMachine !== true && { attach: attachTo(peers, options) }) }
+    }
+    await peers.close()
+    return null
   } catch (error) {
     await peers.close()
     throw error
+  }
+}
+
+const firstNodeId = 1 as NodeId
+
+function listen(options: ClusterOptions, nodeId: NodeId, self: Partial<PeerIdentity> | undefined): Promise<Peers> {
+  const { settings, clock, random, log, transport } = options
+  const { listen, secret, join: contacts } = settings
+  const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
+  const own = { nodeId, listen, address: ownAddress(settings), peers: foundersOf(settings), contacts, secret }
+  return Peers.listen(own, { clock, random, log, featureLevels, self, transport })
+}
+
+/** The port is open meanwhile, as the node is dialled back. */
+async function join(contacts: readonly Address[], options: ClusterOptions): Promise<NodeIdentity | null> {
+  const { settings, disk, clock, random } = options
+  const diskId = await joiningDiskId(disk, random)
+  const peers = await listen(options, settings.nodeId, { diskId })
+  try {
+    const admitted = await askContacts(contacts, contact => askToJoin(peers, contact, clock), options)
+    return admitted === null ? null : await saveAdmission(disk, random, diskId, admitted)
+  } finally {
+    await peers.close()
+  }
+}
+
+/** Tells `peers` of the nodes that this one knew when it last ran. False when `signal` came first. */
+async function findOthers(peers: Peers, identity: NodeIdentity, options: ClusterOptions): Promise<boolean> {
+  const { settings, disk } = options
+  if (settings.isOneMachine === true) return true
+  const saved = await loadPeersFile(disk)
+  // A join that was given up may have left the file before this directory became a founder's.
+  const isOwn = saved !== null && [noDisk, identity.diskId].includes(saved.joiningAs)
+  if (isOwn) peers.follow(saved.nodes, 'disk')
+  // A standalone node must not go on serving its own cluster as if it had joined.
+  if (settings.join === undefined || (isOwn && (identity.isGuest || saved.nodes.length > 0))) return true
+  const found = await askContacts(settings.join, contact => askForCluster(peers, contact), options)
+  if (found !== null) peers.follow(found.nodes, 'disk')
+  return found !== null
+}
+
+async function askContacts(
+  contacts: readonly Address[],
+  ask: (contact: Address) => Promise<ContactResponse>,
+  { clock, log, onWait, signal }: ClusterOptions,
+): Promise<Admitted | null> {
+  const stopped = new Promise<ContactResponse>(resolve =>
+    signal.addEventListener('abort', () => resolve({ is: 'silent', why: 'this node is stopping' }), { once: true }),
+  )
+  const admitted = await untilAdmitted({
+    clock,
+    contacts: contacts.map(contact => () => Promise.race([ask(contact), stopped])),
+    isStopped: () => signal.aborted,
+    onWait(until) {
+      log.info({ component: 'peers' }, `waiting to join: ${until}`)
+      onWait(until)
+    },
+  })
+  onWait(null)
+  return admitted
+}
+
+function attachTo(peers: Peers, { settings, disk, log }: ClusterOptions): NonNullable<ClusterPlace['attach']> {
+  return (engine, onFailure) => {
+    const { node, nodeId, identity } = engine
+    const known = new KnownNodes({
+      disk,
+      self: { nodeId, ...ownAddress(settings) },
+      founders: foundersOf(settings),
+      atStart: peers.addresses,
+      onChange: others => peers.follow(others, 'metadata'),
+      onFailure,
+    })
+    admitJoiners(peers, { node, clusterId: identity.clusterId, known: () => known.all }, log)
+    return known
   }
 }
 
@@ -76,7 +161,7 @@ const introductionOf = ({ clusterId, diskId, attempted }: NodeIdentity): PeerIde
 })
 
 async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<NodeIdentity | null> {
-  const { settings, disk, clock, random, log, onWait, signal } = options
+  const { disk, clock, random, log, onWait, signal } = options
   const found = await findCluster(peers, {
     clock,
     signal,
@@ -87,7 +172,7 @@ async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<Nod
   })
   if (found === null) return null
   onWait(null)
-  const identity = newIdentity(random, settings.nodeId)
+  const identity = newIdentity(random, peers.facts.nodeId)
   const isGuest = found.do === 'join'
   log.info({ component: 'peers' }, isGuest ? 'joining the cluster of the other nodes' : 'founding a cluster')
   return saveIdentity(disk, isGuest ? { ...identity, clusterId: found.clusterId, isGuest } : identity)

@@ -197,6 +197,9 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
   }
   const { kafka, text, http } = listeners
   await unlessAborted(signal, backend.begin(registeredAddresses(cluster, settings.advertise, kafka, { text, http })))
+  const { nodeId, identity } = backend.engine
+  if (cluster.join !== undefined && identity.confirmed === 0)
+    startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)
   await engine.checkStore('registered')
   await settleUsers(startup, engine, authenticator)
   // The first step of a stop, while clients are still served.

@@ -22,7 +22,7 @@ import { whileAlive } from '../../platform/clock.ts'
 import type { Logger } from '../logging/log.ts'
 import { Peers } from '../peers/network.ts'
 import type { PeerTransport } from '../peers/transport.ts'
-import type { ClusterSettings } from '../settings/cluster-settings.ts'
+import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
 import type { Settings } from '../settings/settings.ts'
 
 export interface RestoreParts {
@@ -93,7 +93,7 @@ async function restore(parts: RestoreParts): Promise<void> {
     warn,
     acceptDataLoss: settings.acceptDataLoss,
   }
-  const nodeId = settings.cluster?.nodeId ?? settings.nodeId?.nodeId ?? null
+  const nodeId = settings.nodeId?.nodeId ?? null
   const restored = await restoreDisk(io, clusterId, nodeId)
   onWait(null)
   report(log, clusterId, restored)
@@ -119,8 +119,8 @@ const nothingThere = (whose: string) =>
 
 /** One disk of a cluster that lives is filled by the others. */
 async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts: RestoreParts): Promise<void> {
-  const { nodeId, nodes, listen, secret } = settings
-  const others = nodes.filter(node => node.nodeId !== nodeId).map(node => ({ nodeId: node.nodeId, ...node.address }))
+  const { nodeId, listen, secret } = settings
+  const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   // Else others with empty directories, who are asking too, would found a cluster beside it.
   const self = { clusterId: clusterId as TopicId }

@@ -148,7 +148,7 @@ describe('a node by itself', () => {
 
   it('is told that what is for other nodes has no effect', () => {
     assert.deepEqual(read({ flags: { 'peer-port': '9093' } }).warnings, [
-      'peer-port has no effect without peers: this node is standalone',
+      'peer-port has no effect: this node is standalone, and other nodes can join it only with both peer-port and cluster-secret-file',
     ])
   })
 })

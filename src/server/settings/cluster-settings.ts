@@ -1,12 +1,15 @@
 /**
- * Which cluster a node belongs to, out of its settings: every node is told the same list (`--peers 1@a:9093,2@b:9093`), and which
- * of them it is. What cannot work (a list without this node, others that could never reach it) is said before anything is opened.
+ * Which cluster a node belongs to, out of its settings. Founders are all told the same list (`--peers 1@a:9093,2@b:9093`), and which
+ * of them they are. A later node is told where to ask (`--join a:9093`). What cannot work (a list without this node, others that could never reach it) is said before anything is opened.
  */
 
+import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { type NodeAddress, sameHost } from '../../cluster/metadata.ts'
 import { type Address, addressText, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
+import { anyNode, type PeerAddress } from '../../wire/peer-join.ts'
+import type { Findings, GivenSetting } from './given-setting.ts'
 
 /** A node of the cluster, and where the others reach it. */
 export interface PeerNode {
@@ -15,9 +18,12 @@ export interface PeerNode {
 }
 
 export interface ClusterSettings {
+  /** `anyNode`: the data directory has the id, or the cluster gives one. Never with `--peers`. */
   readonly nodeId: NodeId
-  /** Every node that the cluster begins with, this one among them, in order of id. */
+  /** Every node that the cluster begins with, this one among them, in order of id. Without `--peers` only this one. */
   readonly nodes: readonly PeerNode[]
+  /** The addresses of `--join`. With them this node never founds a cluster. */
+  readonly join?: readonly Address[]
   /** Where this node listens for the others. */
   readonly listen: Address
   /** Known to every node of the cluster; null: whoever reaches that port is let in. */
@@ -35,11 +41,55 @@ export interface GivenCluster {
   readonly port: number
   readonly peerHost: string | null
   readonly peerPort: number | null
+  readonly peerAdvertise: Address | null
+  /** Where clients reach this node, if that is given. */
+  readonly advertisedHost: string | null
   readonly secret: Buffer | null
 }
 
 /** Whoever knows it reads and writes everything. */
 export const secretBytesMin = 16
+
+/** Null for a standalone node that cannot be joined, and where `findings` gets an error. */
+export function readCluster(
+  { peers, join }: { readonly peers: GivenSetting | undefined; readonly join: GivenSetting | undefined },
+  given: Omit<GivenCluster, 'nodes'>,
+  { errors, warnings }: Findings,
+): ClusterSettings | null {
+  let cluster: ClusterSettings | string
+  if (join !== undefined) {
+    const contacts = parseJoin(join.text)
+    if (peers !== undefined && !peers.isKafkas) {
+      cluster = `${peers.place} founds a cluster, and ${join.place} joins one that runs; leave out one of them.`
+    } else cluster = typeof contacts === 'string' ? `${join.place} ${contacts}.` : clusterWithoutPeers(given, contacts)
+  } else if (peers !== undefined) {
+    const nodes = parsePeers(peers.text)
+    cluster = typeof nodes === 'string' ? `${peers.place} ${nodes}.` : clusterOf({ ...given, nodes })
+    if (typeof cluster === 'string' && peers.isKafkas) {
+      warnings.push(`${peers.place} is not used, and this node is standalone: ${cluster}`)
+      return null
+    }
+  } else if (given.peerPort !== null && given.secret !== null) cluster = clusterWithoutPeers(given, null)
+  else {
+    const { peerHost, peerPort, peerAdvertise, secret } = given
+    const names = {
+      'peer-host': peerHost,
+      'peer-port': peerPort,
+      'peer-advertise': peerAdvertise,
+      'cluster-secret-file': secret,
+    }
+    for (const [name, value] of Object.entries(names)) {
+      if (value !== null)
+        warnings.push(
+          `${name} has no effect: this node is standalone, and other nodes can join it only with both peer-port and cluster-secret-file`,
+        )
+    }
+    return null
+  }
+  if (typeof cluster !== 'string') return cluster
+  errors.push(cluster)
+  return null
+}
 
 /** `ID@HOST:PORT`, several with commas between them; or why it is no such list, as the end of a sentence. */
 export function parsePeers(text: string): readonly PeerNode[] | string {
@@ -64,6 +114,19 @@ export function parsePeers(text: string): readonly PeerNode[] | string {
   return nodes.sort((a, b) => a.nodeId - b.nodeId)
 }
 
+/** `HOST:PORT`, several with commas between them; or why it is no such list, as the end of a sentence. */
+export function parseJoin(text: string): readonly Address[] | string {
+  const addresses: Address[] = []
+  for (const item of text.split(',').map(part => part.trim())) {
+    const address = item.includes('@') ? null : parseAddress(item)
+    if (address === null) return `has '${item}', which must have the form HOST:PORT, as in a.example:9093`
+    if (isEveryAddress(address.host))
+      return `has ${item}, which cannot be connected to; use the address of that machine`
+    addresses.push(address)
+  }
+  return addresses
+}
+
 /** A number that Kafka takes for a broker. */
 export function parseNodeId(text: string): NodeId | null {
   const id = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN
@@ -72,7 +135,10 @@ export function parseNodeId(text: string): NodeId | null {
 
 /** The node's part in the cluster, or why it can have none, as a sentence. */
 export function clusterOf(given: GivenCluster): ClusterSettings | string {
-  const { nodeId, nodes, host, port, peerHost, peerPort, secret } = given
+  const { nodeId, host, port, peerHost, peerPort, peerAdvertise, secret } = given
+  const nodes = given.nodes.map(node =>
+    node.nodeId === nodeId ? { nodeId, address: peerAdvertise ?? node.address } : node,
+  )
   const ids = nodes.map(node => node.nodeId).join(', ')
   if (nodeId === null) return `--peers names the nodes ${ids}; set --node-id to the id of this node.`
   const own = nodes.find(node => node.nodeId === nodeId)
@@ -92,6 +158,33 @@ export function clusterOf(given: GivenCluster): ClusterSettings | string {
     return `port ${port} is the Kafka client port, but --peers uses it as the inter-node port; choose another for --peers, such as 9093.`
   }
   return { nodeId, nodes, listen, secret }
+}
+
+const peerPortDefault = 9093
+
+/** Of a node without `--peers`: one that joins at these addresses, or with null a standalone one that others may join. */
+export function clusterWithoutPeers(
+  given: Omit<GivenCluster, 'nodes'>,
+  join: readonly Address[] | null,
+): ClusterSettings | string {
+  const { host, port, peerHost, peerPort, peerAdvertise, advertisedHost, secret } = given
+  const listen = { host: peerHost ?? host, port: peerPort ?? peerAdvertise?.port ?? peerPortDefault }
+  const ownHost = [peerHost, advertisedHost, host].find(name => name !== null && !isEveryAddress(name)) ?? hostname()
+  // A node that listens on loopback only is reached there, whatever its clients are told.
+  const address = peerAdvertise ?? (isLoopback(listen.host) ? listen : { host: ownHost, port: listen.port })
+  if (join?.some(contact => !isLoopback(contact.host)) === true && [host, listen.host].some(isLoopback)) {
+    const option = isLoopback(host) ? `--host ${host}` : `--peer-host ${listen.host}`
+    return `${option} is reachable only from this machine, but --join names another machine; listen on an address that the other nodes can reach, as with --host 0.0.0.0.`
+  }
+  if (listen.port === port)
+    return `port ${port} is both the Kafka client port and the inter-node port; choose another --peer-port.`
+  const nodeId = given.nodeId ?? anyNode
+  return { nodeId, nodes: [{ nodeId, address }], listen, secret, ...(join !== null && { join }) }
+}
+
+/** The other nodes of `--peers`. */
+export function foundersOf({ nodeId, nodes }: ClusterSettings): PeerAddress[] {
+  return nodes.filter(node => node.nodeId !== nodeId).map(node => ({ nodeId: node.nodeId, ...node.address }))
 }
 
 /** Where the other nodes reach this one. */
@@ -118,6 +211,6 @@ export function registeredAddresses(
   return [...kafka.addresses(host), ...others]
 }
 
-function isEveryAddress(host: string): boolean {
+export function isEveryAddress(host: string): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host)
 }

@@ -14,14 +14,7 @@ import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfig
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
 import { BadPlace, parseStorePlace, type StorePlace } from '../../platform/store/place.ts'
-import {
-  type ClusterSettings,
-  clusterOf,
-  type GivenCluster,
-  parseNodeId,
-  parsePeers,
-  secretBytesMin,
-} from './cluster-settings.ts'
+import { type ClusterSettings, isEveryAddress, parseNodeId, readCluster, secretBytesMin } from './cluster-settings.ts'
 import { parseConfigFile } from './config-file.ts'
 import { readEnvironment } from './environment.ts'
 import { type FirstUser, readFirstUser } from './first-user.ts'
@@ -175,7 +168,7 @@ export const optionTable = [
     name: 'node-id',
     value: 'N',
     default: null,
-    help: "this node's id (default: the id in the data directory; 1 for a new directory)",
+    help: "this node's id (default: the id in the data directory; for a new directory 1, or with --join the next free id)",
   },
   {
     name: 'rack',
@@ -187,7 +180,13 @@ export const optionTable = [
     name: 'peers',
     value: 'N@HOST:PORT,…',
     default: null,
-    help: 'all nodes of the cluster, including this one, with their inter-node addresses; use the same list on every node',
+    help: 'the nodes that found the cluster, including this one, with their inter-node addresses; use the same list on each of them',
+  },
+  {
+    name: 'join',
+    value: 'HOST:PORT,…',
+    default: null,
+    help: 'join a running cluster through the inter-node address of any of its nodes; with --node-id, replace that node',
   },
   {
     name: 'peer-host',
@@ -199,7 +198,13 @@ export const optionTable = [
     name: 'peer-port',
     value: 'PORT',
     default: null,
-    help: "the inter-node port (default: this node's port in --peers)",
+    help: "the inter-node port (default: this node's port in --peers; 9093 with --join); with a cluster secret, it lets other nodes join a standalone node",
+  },
+  {
+    name: 'peer-advertise',
+    value: 'HOST:PORT',
+    default: null,
+    help: "the address at which other nodes reach this one (default: its address in --peers; else --peer-host, the host of --advertise, --host or the machine's name, with --peer-port)",
   },
   {
     name: 'cluster-secret-file',
@@ -401,12 +406,14 @@ function interpret(
     port: port ?? 0,
     peerHost: read('peer-host', parseHost) ?? null,
     peerPort: read('peer-port', parsePeerPort) ?? null,
+    peerAdvertise: read('peer-advertise', parsePeerAdvertised) ?? null,
+    advertisedHost: kafka.advertise?.host ?? null,
     secret: read('cluster-secret-file', path => parseSecret(path, readFile)) ?? null,
   }
-  const cluster = readCluster(find('peers'), given, findings)
+  const cluster = readCluster({ peers: find('peers'), join: find('join') }, given, findings)
   const shards = read('shards', parseShards)
   if (cluster !== null && (shards ?? 1) > 1)
-    errors.push('--shards are all nodes of their cluster, and --peers names others; leave out one of them.')
+    errors.push(`--shards are all nodes of their cluster, and ${otherNodesBy(find)}; leave out one of them.`)
   const settings = {
     dataDir: read('data-dir', parsePath),
     ...(find('journal-dir') && { journalDir: read('journal-dir', parsePath) }),
@@ -440,6 +447,11 @@ function interpret(
       )
     }
   }
+  if (cluster?.join !== undefined && settings.restore !== false)
+    errors.push('--restore brings a cluster back, and --join needs one that runs; leave out one of them.')
+  // Nothing else tells a new node's certificate from a client's.
+  if (cluster?.join !== undefined && cluster.secret === null && tls?.authorities != null && errors.length === 0)
+    errors.push("--join with TLS needs the cluster's secret; add --cluster-secret-file FILE.")
   const hasStore = settings.store !== null && settings.store.kind !== 'off'
   const ofStore = settings.restore !== false ? 'restore' : settings.takeOver ? 'take-over' : null
   if (ofStore !== null && !hasStore && errors.length === 0)
@@ -478,7 +490,15 @@ function ownCertificateOf(
   dataDir: string,
   readFile: SettingSources['readFile'],
 ): readonly GivenSetting[] | null {
-  const excluding = ['tls-cert', 'tls-key', 'tls-ca', 'peers', 'listeners', ...tlsConfigs.filter(isOfFiles)] as const
+  const excluding = [
+    'tls-cert',
+    'tls-key',
+    'tls-ca',
+    'peers',
+    'join',
+    'listeners',
+    ...tlsConfigs.filter(isOfFiles),
+  ] as const
   if (excluding.some(name => find(name) !== undefined)) return null
   const files = ownFiles(dataDir)
   if (!find('first-user') && !find('first-user-file') && !isThere(files['tls-cert'], readFile)) return null
@@ -505,24 +525,8 @@ function readStore(given: GivenSetting | undefined, errors: string[]): StorePlac
   return null
 }
 
-function readCluster(
-  peers: GivenSetting | undefined,
-  given: Omit<GivenCluster, 'nodes'>,
-  { errors, warnings }: Findings,
-): ClusterSettings | null {
-  if (peers === undefined) {
-    const names = { 'peer-host': given.peerHost, 'peer-port': given.peerPort, 'cluster-secret-file': given.secret }
-    for (const [name, value] of Object.entries(names)) {
-      if (value !== null) warnings.push(`${name} has no effect without peers: this node is standalone`)
-    }
-    return null
-  }
-  const nodes = parsePeers(peers.text)
-  const cluster = typeof nodes === 'string' ? `${peers.place} ${nodes}.` : clusterOf({ ...given, nodes })
-  if (typeof cluster !== 'string') return cluster
-  if (peers.isKafkas) warnings.push(`${peers.place} is not used, and this node is standalone: ${cluster}`)
-  else errors.push(cluster)
-  return null
+function otherNodesBy(find: (name: OptionName) => GivenSetting | undefined): string {
+  return find('join') ? '--join names others' : find('peers') ? '--peers names others' : '--peer-port lets others join'
 }
 
 function readBrokerConfigs(places: readonly (readonly GivenSetting[])[], errors: string[]): BrokerConfigs | null {
@@ -605,6 +609,12 @@ function parseNames(text: string): readonly string[] | Problem {
 
 function parseAdvertised(text: string): Address | Problem {
   return parseAddress(text) ?? new Problem('must have the form HOST:PORT, as in broker.example:9092 or [::1]:9092')
+}
+
+function parsePeerAdvertised(text: string): Address | Problem {
+  const address = parseAddress(text)
+  if (address === null) return new Problem('must have the form HOST:PORT, as in d.example:9093')
+  return isEveryAddress(address.host) ? new Problem('is no address that other nodes can connect to') : address
 }
 
 function parseSwitch(text: string): boolean | Problem {

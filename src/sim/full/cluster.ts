@@ -11,6 +11,7 @@ import { Links } from '../../node/links.ts'
 import { SimulatedBucket } from '../fakes/object-store.ts'
 import { Scheduler } from '../fakes/scheduler.ts'
 import { inFull } from '../single/world.ts'
+import { Joiner } from './joiner.ts'
 import { Machine } from './machine.ts'
 import { drawPlan, type Plan, type Wishes } from './plan.ts'
 
@@ -219,11 +220,27 @@ export class NodesCluster {
    * start. Returns its id when it serves clients.
    */
   async add(prepare: (machine: Machine) => void = () => {}): Promise<NodeId> {
-    const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
-    const machine = this.#newMachine(nodeId)
+    const joiner = new Joiner(this)
+    joiner.start()
+    return this.startJoined(joiner, prepare)
+  }
+
+  /** Waits until a joining node has its id, and then until it serves clients. A machine with that id that is down gets its disk. */
+  async startJoined(joiner: Joiner, prepare: (machine: Machine) => void = () => {}): Promise<NodeId> {
+    await this.until(() => joiner.identity !== null || joiner.refusal !== null, startLimitMs)
+    const { identity, files, refusal } = joiner
+    if (identity === null && !this.isBroken) this.broken('no start', `a node gets no id: ${refusal ?? 'it waits'}`)
+    // The run is broken, and its scenario comes to its end with any node.
+    if (identity === null) return this.nodeIds[0] as NodeId
+    const { nodeId } = identity
+    const machine = this.#machines.get(nodeId) ?? this.#newMachine(nodeId)
+    if (machine.life !== null) {
+      this.broken('node id given twice', `a new disk has the id of node ${nodeId}, which runs`)
+      return nodeId
+    }
     this.#machines.set(nodeId, machine)
+    machine.adopt(files, identity)
     prepare(machine)
-    await this.format(nodeId, 'joins')
     this.count('nodes added')
     this.start(nodeId)
     if (!(await this.until(() => machine.life?.isServing === true, startLimitMs)) && !this.isBroken) {

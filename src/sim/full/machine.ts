@@ -13,6 +13,7 @@ import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import { Engine } from '../../engine/engine.ts'
+import { KnownNodes, loadPeersFile } from '../../engine/joining/known-nodes.ts'
 import type { EngineHooks } from '../../engine/settings.ts'
 import { topicsFolder } from '../../log/paths.ts'
 import type { Link, Links } from '../../node/links.ts'
@@ -53,9 +54,13 @@ export interface Life {
   /** Both are there once it has opened what the disk holds. */
   engine: Engine | null
   broker: Broker | null
+  /** Null for a standalone node. */
+  known: KnownNodes | null
   /** The cluster knows it, and clients are answered. */
   isServing: boolean
 }
+
+const firstAddressOf = (nodeId: NodeId) => ({ host: `node-${nodeId}`, port: 9093 })
 
 export class Machine {
   readonly nodeId: NodeId
@@ -67,6 +72,10 @@ export class Machine {
   rack = ''
   /** Its `--roles`, from the next start on. */
   role: NodeRole = 'both'
+  /** Its inter-node address, from the next start on. */
+  address: { readonly host: string; readonly port: number }
+  /** It starts with `--join` instead of `--peers`. */
+  hasJoined = false
   /** It starts standalone, without `--peers`. */
   isAlone = false
   /** Files that the simulator has corrupted, until they are repaired. */
@@ -87,6 +96,7 @@ export class Machine {
 
   constructor(parts: MachineParts) {
     this.nodeId = parts.nodeId
+    this.address = firstAddressOf(parts.nodeId)
     this.#parts = parts
   }
 
@@ -103,6 +113,15 @@ export class Machine {
     await saveIdentity(this.#newDisk(), identity)
     this.diskId = identity.diskId
     this.formattedAtMs = this.#parts.scheduler.nowMs
+  }
+
+  /** While it is down: the disk with which a joining node got this id. */
+  adopt(files: FileSystem, { diskId }: NodeIdentity): void {
+    this.#files = files
+    this.corrupted.clear()
+    this.diskId = diskId
+    this.formattedAtMs = this.#parts.scheduler.nowMs
+    this.hasJoined = true
   }
 
   /** While it is down: a backup on an empty disk, as `tidelog restore` leaves it. */
@@ -140,6 +159,7 @@ export class Machine {
       isOver: false,
       engine: null,
       broker: null,
+      known: null,
       isServing: false,
     }
     this.#life = life
@@ -170,6 +190,7 @@ export class Machine {
       await life.engine.handOver()
       await life.broker.close()
       await life.engine.close()
+      await life.known?.settled()
     } catch (error) {
       if (!life.isOver) this.#parts.onBroken('no clean stop', `node ${this.nodeId}: ${inFull(error)}`)
     }
@@ -221,7 +242,12 @@ export class Machine {
     }
     const identity = (await loadIdentity(life.disk)) as NodeIdentity
     const link: Link = links.linkOf(nodeId, clock)
-    const nodeIds = () => link.addresses.map(other => other.nodeId)
+    const founders = this.hasJoined ? [] : link.addresses.map(({ nodeId }) => ({ nodeId, ...firstAddressOf(nodeId) }))
+    const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(life.disk) : null
+    const atStart = saved?.nodes ?? founders
+    const self = { nodeId, ...this.address }
+    const known = new KnownNodes({ disk: life.disk, self, founders, atStart, onChange: () => {}, onFailure: fail })
+    const nodeIds = () => known.all.map(node => node.nodeId).filter(other => other !== nodeId)
     const { rack, role } = this
     const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack, role, settings })
     const broker = new Broker({ ...forBroker, storage: engine, calls: link })
@@ -231,6 +257,8 @@ export class Machine {
       link.open({ ...identity, incarnation: engine.node.peer.incarnation }, engine.node, (_from, frame) =>
         broker.handlePeer(frame),
       )
+    life.known = known
+    engine.onApplied = () => known.follow(engine.node)
     engine.onRenamed = meet
     meet()
     engine.begin([{ name: 'kafka', host: `node-${nodeId}`, port: 9092 }])

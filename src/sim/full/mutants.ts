@@ -7,6 +7,7 @@ import { invariant } from '../../base/invariant.ts'
 import type { Found } from '../cores/mutants/mutants.ts'
 import type { Edit } from '../single/mutant-list.ts'
 import { copyMutated } from '../single/mutants.ts'
+import { joinMutants } from './joins/mutants.ts'
 import { rackMutants } from './racks/mutants.ts'
 
 export interface NodesMutant {
@@ -27,6 +28,7 @@ const ownClock: Edit = {
 }
 
 export const nodesMutants: readonly NodesMutant[] = [
+  ...joinMutants,
   {
     name: 'counts a copy of a batch before it is synced',
     scenario: 'nodes-power-losses',

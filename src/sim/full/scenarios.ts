@@ -1,5 +1,6 @@
 /** Whole nodes under faults, each kind alone and all together. */
 import { anyFault, crash, part, slow, stop } from './faults.ts'
+import { joinScenarios } from './joins/scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
 import { rackScenarios } from './racks/scenarios.ts'
@@ -77,6 +78,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...[transactions, compaction, oneAway],
   ...operatorScenarios,
   ...lossScenarios,
+  ...joinScenarios,
   ...rackScenarios,
 ]
 

@@ -1,0 +1,71 @@
+/** How a node of the cluster responds to one that wants to join. Everything is checked before the feature level is raised or an id is given. */
+import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
+import { elastic } from '../../cluster/commands.ts'
+import { whyNoId } from '../../cluster/peer-records.ts'
+import type { Node } from '../../node/node.ts'
+import type { JoinResponse, PeerAddress } from '../../wire/peer-join.ts'
+import { nodesText } from '../api/cluster-findings.ts'
+import { isUndecided } from '../api/faults.ts'
+import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+
+export interface Admitter {
+  readonly node: Node
+  readonly clusterId: TopicId
+  /** All nodes, this one among them. */
+  readonly known: () => readonly PeerAddress[]
+}
+
+export interface JoinRequest {
+  readonly diskId: DiskId
+  /** `anyNode` for a new id. */
+  readonly wanted: NodeId
+  /** Connects to the address that the node has named. Resolves with why it is not reached there, or with null. */
+  readonly dialBack: () => Promise<string | null>
+}
+
+export async function admit(admitter: Admitter, request: JoinRequest): Promise<JoinResponse> {
+  try {
+    return await decide(admitter, request)
+  } catch (error) {
+    if (isUndecided(error) || admitter.node.isOver) return { is: 'wait', why: (error as Error).message }
+    throw error
+  }
+}
+
+async function decide({ node, clusterId, known }: Admitter, request: JoinRequest): Promise<JoinResponse> {
+  const { diskId, wanted } = request
+  if (!node.isRegistered || node.awaitsNewLife || !(node.isAlone || (await node.catchUp()))) {
+    return { is: 'wait', why: `node ${node.peer.nodeId} has no contact with a controller` }
+  }
+  const refusal = whyNoId(node.metadata, diskId, wanted)
+  if (refusal?.error === 'EXISTS') return idInUse(node, wanted)
+  if (refusal !== null) return { is: 'refused', why: refusal.message }
+  const unreachable = await request.dialBack()
+  if (unreachable !== null) return { is: 'unreachable', why: unreachable }
+  if ((await raiseLevelPastDownNodes(node, elastic)) !== null) return oldRelease(outdatedNodes(node.metadata, elastic))
+  const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: known() })
+  // The next request says why, if the reason lasts.
+  if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }
+  const nodeId = outcome.value as NodeId
+  return { is: 'admitted', clusterId, nodeId, nodes: known().filter(other => other.nodeId !== nodeId) }
+}
+
+/** A node that has just died counts as up until its lease is over. */
+function idInUse(node: Node, nodeId: NodeId): JoinResponse {
+  const isRunning = [node.peer, ...node.connectedPeers].some(peer => peer.nodeId === nodeId)
+  return isRunning ? runningNode(nodeId) : { is: 'wait', why: `node ${nodeId} still counts as up` }
+}
+
+export function runningNode(nodeId: NodeId): JoinResponse {
+  return {
+    is: 'refused',
+    why: `node ${nodeId} is running; stop it before it is replaced, or leave out --node-id to add a node`,
+  }
+}
+
+export function oldRelease(nodeIds: readonly NodeId[]): JoinResponse {
+  if (nodeIds.length === 0) return { is: 'wait', why: 'the cluster is being upgraded' }
+  const sorted = nodeIds.toSorted((a, b) => a - b)
+  const verb = sorted.length === 1 ? 'runs' : 'run'
+  return { is: 'refused', why: `${nodesText(sorted)} ${verb} a release that cannot add nodes; upgrade all nodes first` }
+}

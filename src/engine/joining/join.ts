@@ -1,0 +1,80 @@
+/**
+ * How a node with an empty data directory and `--join` gets its identity. It never founds a cluster.
+ *
+ *     save a disk id ──► ask until admitted ──► save the other nodes ──► save the identity
+ *
+ * The cluster gives a disk the same id however often it asks, so a join that is cut off at any step is simply repeated.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { DiskId } from '../../base/ids.ts'
+import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
+import { noDisk } from '../../cluster/losses.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { Disk } from '../../io/disk.ts'
+import type { Random } from '../../io/random.ts'
+import type { Admitted, JoinResponse } from '../../wire/peer-join.ts'
+import { loadPeersFile, savePeersFile } from './known-nodes.ts'
+
+/** `silent`: no node of a cluster has responded at that address. */
+export type ContactResponse = JoinResponse | { readonly is: 'silent'; readonly why: string }
+
+export interface Asking {
+  readonly clock: Clock
+  /** One for each address of `--join`; none rejects. */
+  readonly contacts: readonly (() => Promise<ContactResponse>)[]
+  /** At each change: what the node waits for. */
+  readonly onWait: (until: string) => void
+  readonly isStopped: () => boolean
+}
+
+const restMsMin = 50
+const restMsMax = 1_000
+/** The name of a new machine may take a moment to resolve. */
+const unreachableMsMax = 3_000
+
+export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId> {
+  const saved = (await loadPeersFile(disk))?.joiningAs ?? noDisk
+  if (saved !== noDisk) return saved
+  const diskId = randomId(random) as string as DiskId
+  await savePeersFile(disk, [], diskId)
+  return diskId
+}
+
+/** Null when the node was stopped first. Rejects with `CONFIG` when it is refused. */
+export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Asking): Promise<Admitted | null> {
+  let said = ''
+  let unreachableSinceMs: number | null = null
+  for (let restMs = restMsMin; !isStopped(); restMs = Math.min(2 * restMs, restMsMax)) {
+    const responses: Exclude<ContactResponse, Admitted>[] = []
+    for (const ask of contacts) {
+      const response = await ask()
+      if (isStopped()) return null
+      if (response.is === 'admitted') return response
+      responses.push(response)
+    }
+    const first = (is: ContactResponse['is']) => responses.find(response => response.is === is)
+    // One of several addresses may belong to another cluster by now: its refusal counts only if no node asks for patience.
+    const decisive = first('wait') ?? first('unreachable') ?? first('refused')
+    const nowMs = clock.monotonicMs()
+    unreachableSinceMs = decisive?.is === 'unreachable' ? (unreachableSinceMs ?? nowMs) : null
+    if (decisive?.is === 'refused' || nowMs - (unreachableSinceMs ?? nowMs) >= unreachableMsMax) {
+      throw new TidelogError('CONFIG', `this node cannot join the cluster: ${decisive?.why}`)
+    }
+    const until = decisive?.why ?? responses.map(({ why }) => why).join('; ')
+    if (until !== said) onWait(until)
+    said = until
+    await sleep(clock, restMs)
+  }
+  return null
+}
+
+export async function saveAdmission(
+  disk: Disk,
+  random: Random,
+  diskId: DiskId,
+  admitted: Admitted,
+): Promise<NodeIdentity> {
+  const { clusterId, nodeId, nodes } = admitted
+  await savePeersFile(disk, nodes, diskId)
+  return saveIdentity(disk, { ...newIdentity(random, nodeId), clusterId, diskId, isGuest: true })
+}

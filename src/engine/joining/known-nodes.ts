@@ -1,0 +1,144 @@
+/**
+ * The other nodes and their addresses, as this node last knew them (docs/formats/identity.md). They follow the metadata from feature
+ * level 10 on, and are kept in a file of their own: a starting node needs them before it has applied any metadata, and the nodes that
+ * its settings name may be long gone.
+ */
+import { isDiskFull } from '../../base/errors.ts'
+import type { DiskId, NodeId } from '../../base/ids.ts'
+import { elastic } from '../../cluster/commands.ts'
+import { noDisk } from '../../cluster/losses.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import { diskId, peerAddress } from '../../cluster/record-tables.ts'
+import type { Disk } from '../../io/disk.ts'
+import { loadWhole, saveWhole } from '../../log/whole-file.ts'
+import type { Node } from '../../node/node.ts'
+import { array, message } from '../../wire/messages/schema.ts'
+import { onDisk } from '../../wire/on-disk.ts'
+import type { PeerAddress } from '../../wire/peer-join.ts'
+
+const path = 'peers'
+const peersTable = message({
+  name: 'Peers',
+  ...onDisk,
+  versions: [0, 0],
+  /** `joiningAs`: the disk id under which a node without an identity asks for a node id. */
+  body: { joiningAs: diskId, nodes: array(peerAddress) },
+})
+
+export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersTable)
+
+export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joiningAs: DiskId = noDisk): Promise<void> {
+  return saveWhole(disk, path, peersTable, { joiningAs, nodes })
+}
+
+export interface KnownNodesParts {
+  readonly disk: Disk
+  /** This node, by its settings. */
+  readonly self: PeerAddress
+  /** The other nodes of `--peers`. */
+  readonly founders: readonly PeerAddress[]
+  /** The other nodes at the start: those of the file, or else the founders. */
+  readonly atStart: readonly PeerAddress[]
+  readonly onChange: (others: readonly PeerAddress[]) => void
+  readonly onFailure: (error: unknown) => void
+}
+
+type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewLife' | 'request'>
+
+const publishMs = 10_000
+
+const hasLeft = ({ removedNodes, peers }: Metadata, nodeId: NodeId) => removedNodes.has(nodeId) && peers.has(nodeId)
+
+export class KnownNodes {
+  readonly #parts: KnownNodesParts
+  #others: readonly PeerAddress[]
+  /** What `others` was made of; null before the metadata was followed. */
+  #seen: readonly unknown[] | null = null
+  #isUnsaved = false
+  #saving: Promise<void> | null = null
+  #isPublishing = false
+
+  constructor(parts: KnownNodesParts) {
+    this.#parts = parts
+    this.#others = parts.atStart
+  }
+
+  /** This node among them. */
+  get all(): readonly PeerAddress[] {
+    return [this.#parts.self, ...this.#others]
+  }
+
+  /** To be called whenever the metadata has changed. */
+  follow(node: Member): void {
+    const { metadata, peer } = node
+    // Metadata from before this start may be older than the file, and a backup's has the addresses of the original cluster.
+    const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewLife
+    if (!isCurrent || metadata.featureLevel < elastic) return
+    this.#publish(node)
+    const isFirst = this.#seen === null
+    const others = this.#hasNews(metadata) ? this.#othersIn(metadata) : null
+    if (others !== null && (isFirst || !areEqual(others, this.#others))) {
+      this.#isUnsaved = true
+      this.#others = others
+      this.#parts.onChange(others)
+    }
+    if (this.#isUnsaved) this.#saving ??= this.#save()
+  }
+
+  /** Resolves when no write is under way. */
+  async settled(): Promise<void> {
+    await this.#saving
+  }
+
+  /** Nearly all changes of the metadata are of partitions. */
+  #hasNews({ nodes, removedNodes, peers }: Metadata): boolean {
+    const before = this.#seen
+    this.#seen = [nodes.size, removedNodes.size, ...peers.values()]
+    return before?.length !== this.#seen.length || this.#seen.some((part, i) => part !== before[i])
+  }
+
+  #othersIn(metadata: Metadata): PeerAddress[] {
+    const { self, founders } = this.#parts
+    const before = new Map([...founders, ...this.#others].map(other => [other.nodeId, other]))
+    const expected = founders.map(({ nodeId }) => nodeId).filter(nodeId => !hasLeft(metadata, nodeId))
+    const nodeIds = new Set<NodeId>([...expected, ...metadata.nodes.keys()])
+    nodeIds.delete(self.nodeId)
+    return [...nodeIds].flatMap(nodeId => {
+      const { host = '', port = 0 } = metadata.peers.get(nodeId) ?? {}
+      return host === '' ? (before.get(nodeId) ?? []) : { nodeId, host, port }
+    })
+  }
+
+  #publish(node: Member): void {
+    const { nodeId, host, port } = this.#parts.self
+    const recorded = node.metadata.peers.get(nodeId)
+    if (this.#isPublishing || (recorded?.host === host && recorded.port === port)) return
+    this.#isPublishing = true
+    const { incarnation } = node.peer
+    node.request({ do: 'setPeerAddress', nodeId, incarnation, host, port }, publishMs, result => {
+      this.#isPublishing = false
+      // After any other outcome the next change of the metadata asks again, if that is needed.
+      if (result === 'TIMED_OUT') this.follow(node)
+    })
+  }
+
+  async #save(): Promise<void> {
+    try {
+      while (this.#isUnsaved) {
+        this.#isUnsaved = false
+        await savePeersFile(this.#parts.disk, this.#others)
+      }
+    } catch (error) {
+      this.#isUnsaved = true
+      // The old file is still there, and the next change of the metadata tries again.
+      if (!isDiskFull(error)) this.#parts.onFailure(error)
+    }
+    this.#saving = null
+  }
+}
+
+function areEqual(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
+  const isAt = ({ nodeId, host, port }: PeerAddress, i: number) =>
+    b[i]?.nodeId === nodeId && b[i].host === host && b[i].port === port
+  return a.length === b.length && a.every(isAt)
+}

@@ -1,0 +1,122 @@
+/** Both sides of a join over sockets; `engine/joining/` decides. */
+import { TidelogError } from '../../base/errors.ts'
+import type { DiskId } from '../../base/ids.ts'
+import { elastic } from '../../cluster/commands.ts'
+import { type Admitter, admit, oldRelease, runningNode } from '../../engine/joining/admission.ts'
+import type { ContactResponse } from '../../engine/joining/join.ts'
+import type { Clock } from '../../io/clock.ts'
+import { type Address, addressText, isLoopback } from '../../platform/sockets/address.ts'
+import { anyNode, type JoinResponse, readJoinResponse, writeJoinResponse } from '../../wire/peer-join.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
+import type { Logger } from '../logging/log.ts'
+import type { Greeting } from './greeting.ts'
+import type { Joiner, Peers } from './network.ts'
+import { refusalText } from './refusal-text.ts'
+import type { PeerStream } from './stream.ts'
+
+type Failed = Exclude<Greeting, { readonly is: 'agreed' }>
+
+/** Longer than a dial-back and two changes of the metadata may take. */
+const responseMsMax = 45_000
+const dialBackMs = 10_000
+/** Joins that one node decides at a time; further ones wait. */
+const joinsMax = 32
+
+/** Asks the node at an address of `--join` for an id. */
+export async function askToJoin(peers: Peers, contact: Address, clock: Clock): Promise<ContactResponse> {
+  const greeting = await peers.greetAt(contact, 'join')
+  if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
+  const response = await responseOn(greeting.stream, clock)
+  return response ?? { is: 'wait', why: `${addressText(contact)} (--join) closed the connection before it responded` }
+}
+
+/** For a data directory that has an identity and knows no other node: it may be a standalone node's, or another cluster's. */
+export async function askForCluster(peers: Peers, contact: Address): Promise<ContactResponse> {
+  const greeting = await peers.greetAt(contact, 'ask')
+  if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
+  greeting.stream.destroy()
+  const [self, { peer }, where] = [peers.facts, greeting.agreement, addressText(contact)]
+  if (peer.clusterId === null) return { is: 'silent', why: `${where} (--join) has no cluster yet` }
+  if (peer.clusterId !== self.clusterId) {
+    const why = `its data directory belongs to another cluster than node ${peer.nodeId} at ${where}; correct --join, or start with an empty data directory`
+    return { is: 'refused', why }
+  }
+  const nodes = [{ nodeId: peer.nodeId, ...(peer.address ?? contact) }]
+  return { is: 'admitted', clusterId: peer.clusterId, nodeId: self.nodeId, nodes }
+}
+
+function whyNotHeard({ facts: self }: Peers, contact: Address, greeting: Failed): ContactResponse {
+  const where = addressText(contact)
+  if (greeting.is === 'failed') {
+    const { error } = greeting
+    const hint = error instanceof ProtocolError || /closed|ECONNRESET|TLS|SSL/.test(error.message)
+    const advice = hint ? '; it must be an inter-node port, and both nodes or neither must use TLS' : ''
+    return { is: 'silent', why: `${where} (--join) does not respond: ${error.message}${advice}` }
+  }
+  const { why, peer } = greeting
+  if (peer?.diskId === self.diskId) return { is: 'silent', why: `${where} (--join) is this node itself` }
+  if (why === 'not ready' && peer?.clusterId != null) return { is: 'wait', why: `${where} (--join) is not ready yet` }
+  if (why === 'not ready' || (why === 'id in use' && peer?.clusterId === null)) {
+    return { is: 'silent', why: `${where} (--join) has no cluster yet` }
+  }
+  if (peer !== null && peer.featureLevels[1] < elastic) return oldRelease([peer.nodeId])
+  if (why === 'id in use') return runningNode(self.nodeId)
+  return { is: 'refused', why: refusalText({ ...greeting, self, where, dialer: 'self' }) }
+}
+
+/** Null where none comes. */
+function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | null> {
+  const { promise, resolve } = Promise.withResolvers<JoinResponse | null>()
+  const timer = clock.setTimer(responseMsMax, () => resolve(null))
+  stream.handOver({ onFrame: frame => resolve(readJoinResponse(frame)), onClose: () => resolve(null) })
+  if (stream.isOpen) stream.resume()
+  else resolve(null)
+  return promise.finally(() => {
+    timer.cancel()
+    stream.destroy()
+  })
+}
+
+/** From now on this node lets others join. */
+export function admitJoiners(peers: Peers, admitter: Admitter, log: Logger): void {
+  let underWay = 0
+  const respond = async (joiner: Joiner): Promise<JoinResponse> => {
+    const { diskId, nodeId: wanted } = joiner.peer
+    if (diskId === null) throw new TidelogError('REFUSED', 'a joining node named no disk')
+    if (underWay > joinsMax) return { is: 'wait', why: 'many nodes are joining at once' }
+    return admit(admitter, { diskId, wanted, dialBack: () => dialBack(peers, admitter, joiner, diskId) })
+  }
+  peers.onJoin = joiner => {
+    const { stream, peer } = joiner
+    const fields = { component: 'peers', address: peer.address === null ? null : addressText(peer.address) }
+    underWay++
+    respond(joiner)
+      .then(response => {
+        if (response.is === 'admitted') log.info({ ...fields, node: response.nodeId }, 'admitted a node to the cluster')
+        if (response.is === 'refused') log.warn(fields, `refused a node that wants to join: ${response.why}`)
+        stream.send(writeJoinResponse(response))
+      })
+      .catch(error => log.error({ ...fields, err: error }, 'a request to join failed'))
+      .finally(() => {
+        underWay--
+        stream.end()
+      })
+  }
+}
+
+async function dialBack(peers: Peers, { known }: Admitter, joiner: Joiner, diskId: DiskId): Promise<string | null> {
+  const { address } = joiner.peer
+  if (address === null) return 'it names no address for other nodes'
+  const whyNot = (why: string) =>
+    `node ${peers.facts.nodeId} cannot reach it at ${addressText(address)}: ${why}; set --peer-advertise to an address that the other nodes reach`
+  if (!joiner.isVouchedFor) return whyNot(`its certificate does not name ${address.host}`)
+  if (isLoopback(address.host) && known().some(({ host }) => !isLoopback(host))) {
+    return whyNot('that address works on one machine only')
+  }
+  const greeting = await peers.greetAt(address, 'ask', anyNode, dialBackMs)
+  if (greeting.is === 'failed') return whyNot(greeting.error.message)
+  if (greeting.is === 'agreed') greeting.stream.destroy()
+  return greeting.is === 'agreed' && greeting.agreement.peer.diskId === diskId
+    ? null
+    : whyNot('another process is there')
+}

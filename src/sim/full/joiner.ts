@@ -1,0 +1,103 @@
+/** A machine with an empty disk that asks the cluster for a node id, by production's code on both sides, as `tidelog start --join` does. */
+import { TidelogError } from '../../base/errors.ts'
+import type { DiskId, NodeId } from '../../base/ids.ts'
+import type { Prng } from '../../base/prng.ts'
+import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { admit } from '../../engine/joining/admission.ts'
+import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../../engine/joining/join.ts'
+import { anyNode } from '../../wire/peer-join.ts'
+import { MemoryDisk } from '../fakes/disk.ts'
+import { FileSystem } from '../fakes/file-system.ts'
+import { inFull } from '../single/world.ts'
+import type { NodesCluster } from './cluster.ts'
+
+const silent = { is: 'silent', why: 'no response' } as const
+const responseMsMax = 5_000
+
+export class Joiner {
+  readonly files = new FileSystem()
+  /** There once it is durable. */
+  identity: NodeIdentity | null = null
+  /** Why the cluster has refused it for good. */
+  refusal: string | null = null
+  /** Counts its disk operations, requests and responses: a fault may come after any of them. */
+  steps = 0
+  /** Every id that a node has granted it, also in responses that were lost. */
+  readonly granted = new Set<NodeId>()
+  /** The node that it asked last. */
+  asked: number | null = null
+  readonly #cluster: NodesCluster
+  readonly #prng: Prng
+  readonly #wanted: NodeId
+  #life: { readonly disk: MemoryDisk; isOver: boolean } | null = null
+
+  /** `wanted`: its `--node-id`. */
+  constructor(cluster: NodesCluster, wanted = anyNode) {
+    this.#cluster = cluster
+    this.#prng = cluster.prng.fork()
+    this.#wanted = wanted
+  }
+
+  start(): void {
+    if (this.#life !== null) return
+    const { scheduler } = this.#cluster
+    const disk: MemoryDisk = new MemoryDisk({
+      files: this.files,
+      prng: this.#prng.fork(),
+      schedule: (_operation, _stallMs, task) =>
+        scheduler.after(this.#prng.float(), () => {
+          if (life.isOver) return
+          this.steps++
+          task()
+        }),
+    })
+    const life = { disk, isOver: false }
+    this.#life = life
+    this.#join(disk, () => life.isOver).catch(error => {
+      if (life.isOver) return
+      if (error instanceof TidelogError && error.code === 'CONFIG') this.refusal = error.message
+      else this.#cluster.broken('no start', `a joining node: ${inFull(error)}`)
+    })
+  }
+
+  losePower(): void {
+    if (this.#life === null) return
+    this.#life.isOver = true
+    this.#life.disk.losePower()
+    this.#life = null
+    this.identity = null
+  }
+
+  async #join(disk: MemoryDisk, isStopped: () => boolean): Promise<void> {
+    const random = { bytes: (length: number) => this.#prng.bytes(length) }
+    let identity = await loadIdentity(disk)
+    if (identity === null) {
+      const diskId = await joiningDiskId(disk, random)
+      const clock = this.#cluster.scheduler.clock(() => !isStopped())
+      const admitted = await untilAdmitted({ clock, contacts: [() => this.#ask(diskId)], onWait: () => {}, isStopped })
+      if (admitted !== null) identity = await saveAdmission(disk, random, diskId, admitted)
+    }
+    if (!isStopped()) this.identity = identity
+  }
+
+  /** The address of `--join` leads to any node, as that of a load balancer does. */
+  async #ask(diskId: DiskId): Promise<ContactResponse> {
+    const cluster = this.#cluster
+    const travel = async () => {
+      await cluster.sleep(this.#prng.float())
+      this.steps++
+      return null
+    }
+    this.asked = this.#prng.pick(cluster.nodeIds)
+    const { life } = cluster.machine(this.asked)
+    await travel()
+    if (life?.engine == null || life.known === null || life.isOver) return silent
+    const { engine, known } = life
+    const admitter = { node: engine.node, clusterId: engine.identity.clusterId, known: () => known.all }
+    const deciding = admit(admitter, { diskId, wanted: this.#wanted, dialBack: travel })
+    const response = await Promise.race([deciding, cluster.sleep(responseMsMax).then(() => silent)])
+    if (response.is === 'admitted') this.granted.add(response.nodeId)
+    await travel()
+    return life.isOver ? silent : response
+  }
+}

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { NodeId } from '../../../base/ids.ts'
+import { Joiner } from '../joiner.ts'
+import { NodesRun, runNodes } from '../run.ts'
+import { joinScenarios } from './scenarios.ts'
+
+test('nodes join under faults, and are found at new addresses', async () => {
+  const counts: string[] = []
+  for (const scenario of joinScenarios) {
+    const report = await runNodes({ seed: 1, scenario })
+    assert.deepEqual(report.anomalies, [], scenario.name)
+    counts.push(...report.counts.keys())
+  }
+  const missed = ['nodes added', 'joins cut', 'nodes moved'].filter(what => !counts.includes(what))
+  assert.deepEqual(missed, [])
+})
+
+test('the id of a running node is refused, and that changes nothing', async () => {
+  const run = new NodesRun(1, { isUnhurried: true })
+  await run.begin(true)
+  const joiner = new Joiner(run, 2 as NodeId)
+  joiner.start()
+  await run.until(() => joiner.refusal !== null, 10_000)
+  assert.match(joiner.refusal ?? '', /node 2 is running/)
+  assert.deepEqual([run.metadata?.featureLevel, run.metadata?.peers.size, run.anomalies], [1, 0, []])
+  run.end()
+})
