@@ -202,6 +202,11 @@ export class Metadata {
     return this.#checksum.of(this)
   }
 
+  /** The same where it costs no more than what has changed; null the first few times after a large state was restored. */
+  checksumIfQuick(): number | null {
+    return this.#checksum.ifQuick(this)
+  }
+
   /** Puts in a topic that was not there. */
   putTopic(topic: Topic): void {
     this.#setTopic(topic)
@@ -462,7 +467,7 @@ export class Metadata {
   }
 
   #account(id: PartitionId, before: Partition | null, after: Partition | null): void {
-    this.#checksum.partitionChanged(id, before, after)
+    this.#checksum.partitionChanged(id, after)
     this.journals.partitionChanged(id, before, after)
     if (before !== null) this.#condemnForgotten(id, before, after)
     this.#touched.set(partitionKey(id), id)

@@ -5,19 +5,11 @@
  * Health, the ISR and the metrics are all derived from this. Acknowledgements are not: they go by the open segment alone.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import {
-  archivedEnd,
-  isArchived,
-  isGivenUp,
-  type Partition,
-  type Replica,
-  type SealReason,
-  type Segment,
-  unsealed,
-} from '../chain/segment.ts'
+import { archivedEnd, type Partition, type Replica, type SealReason, type Segment, unsealed } from '../chain/segment.ts'
 import { moveOf } from './assignment.ts'
 import { isLost, type RegisteredNode } from './chain-changes.ts'
 import { storageNodeIds } from './eligibility.ts'
+import { groupsOf, haveSameReplicas, needsReplicas } from './segment-groups.ts'
 
 export type NodeStates = ReadonlyMap<NodeId, RegisteredNode & { readonly isUp: boolean }>
 
@@ -86,16 +78,24 @@ export function lacksReplicas(redundancy: Redundancy, wanted = redundancy.wanted
   return acknowledging.length < wanted || lacking.size + unplaced + unreadable.length > 0
 }
 
-/** Takes time in proportion to the chain: callers keep the result. */
+/** The first count of a record takes time in proportion to its chain. Callers keep the result. */
 export function redundancyOf(record: Partition, nodes: NodeStates, nowMs: number): Redundancy {
   const { chain, logStartOffset } = record
   const tally = new Tally(record, nodes, nowMs)
-  for (let at = 0; at < chain.length; at++) {
-    const segment = chain[at] as Segment
-    if (segment.state !== 'sealed' || isArchived(segment) || isGivenUp(segment)) continue
+  const count = (segment: Segment, bytes: number, sealedAtMs: number) => {
     // The newest sealed segment outlives the log start, for the producer state that the next writer needs of it.
     const isExpired = (segment.end as Offset) <= logStartOffset
-    if (!isExpired || isLost(segment, { nodes })) tally.count(segment, chain[at + 1]?.createdAtMs ?? 0)
+    if (!isExpired || isLost(segment, { nodes })) tally.count(segment, bytes, sealedAtMs)
+  }
+  // Segments that were just sealed, or cannot be read, are judged one by one.
+  const grouped = groupsOf(record)
+  const isSettled = grouped !== null && nowMs - grouped.sealedToMs >= sealSettlesMs
+  if (isSettled && grouped.groups.every(({ first }) => tally.isReadable(first))) {
+    for (const { first, bytes } of grouped.groups) count(first, bytes, grouped.sealedToMs)
+  } else {
+    for (const [at, segment] of chain.entries()) {
+      if (needsReplicas(segment)) count(segment, segment.bytes, chain[at + 1]?.createdAtMs ?? 0)
+    }
   }
   return tally.result()
 }
@@ -111,16 +111,6 @@ interface Verdict {
   readonly holders: readonly NodeId[]
   /** Null where it is lost: there is nothing to copy it from, so no node is behind with it. */
   readonly lacking: readonly NodeId[] | null
-}
-
-function haveSameReplicas(a: Segment, b: Segment): boolean {
-  if (a.replicas.length !== b.replicas.length) return false
-  for (let at = 0; at < a.replicas.length; at++) {
-    const { nodeId, diskId } = a.replicas[at] as Replica
-    if (b.replicas[at]?.nodeId !== nodeId || b.replicas[at]?.diskId !== diskId) return false
-    if (a.complete?.includes(nodeId) !== b.complete?.includes(nodeId)) return false
-  }
-  return true
 }
 
 class Tally {
@@ -146,7 +136,12 @@ class Tally {
     this.#adding = moveOf(record)?.adding ?? []
   }
 
-  count(segment: Segment, sealedAtMs: number): void {
+  isReadable(segment: Segment): boolean {
+    return segment.replicas.some(replica => this.#isComplete(segment, replica))
+  }
+
+  /** `bytes`: of all segments that it stands for. */
+  count(segment: Segment, bytes: number, sealedAtMs: number): void {
     const wanted = this.#record.config.replicas
     let complete = 0
     for (const replica of segment.replicas) if (this.#isComplete(segment, replica)) complete++
@@ -163,11 +158,11 @@ class Tally {
     for (const nodeId of this.#adding) {
       if (holders.includes(nodeId)) continue
       this.#arriving.add(nodeId)
-      this.#movingBytes += segment.bytes
+      this.#movingBytes += bytes
     }
-    for (const nodeId of lacking) this.#lacking.set(nodeId, (this.#lacking.get(nodeId) ?? 0) + segment.bytes)
+    for (const nodeId of lacking) this.#lacking.set(nodeId, (this.#lacking.get(nodeId) ?? 0) + bytes)
     this.#unplaced = Math.max(this.#unplaced, missing - lacking.length)
-    this.#missingBytes += missing * segment.bytes
+    this.#missingBytes += missing * bytes
   }
 
   result(): Redundancy {

@@ -6,12 +6,14 @@
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
+import { StepMeter, type Steps } from '../io/steps.ts'
 import { decodeSound } from '../log/whole-file.ts'
 import type { Snapshot } from '../raft/events.ts'
 import type { Membership } from '../raft/membership.ts'
 import type { HardState } from '../raft/storage.ts'
 import type { QuotaEntityType } from '../security/quota.ts'
 import { readHead } from '../wire/compile.ts'
+import { decodeLongRecord, lazily, longRecordEncoder } from '../wire/long-records.ts'
 import {
   array,
   type Body,
@@ -225,11 +227,26 @@ export interface SavedMetadata {
 
 /** The version of the record, then the record. */
 export function encodeMetadata(metadata: Metadata): Buffer {
-  const { featureLevel } = metadata
+  const { version, prefix } = formatOf(metadata)
+  return Buffer.concat([prefix, encodeRecord(metadataState, draftOf(metadata), version)])
+}
+
+const longArrays = ['topics', 'partitions', 'chain']
+const longEncoders = new Map<number, ReturnType<typeof longRecordEncoder<typeof metadataState>>>()
+
+/** The same bytes, of the state as it is at this call: commands may be applied between the steps. */
+export function encodeMetadataInSteps(metadata: Metadata): Steps<Buffer> {
+  const { version, prefix } = formatOf(metadata)
+  const encode = longEncoders.get(version) ?? longRecordEncoder(metadataState, version, longArrays)
+  longEncoders.set(version, encode)
+  return encode(prefix, draftOf(metadata))
+}
+
+function formatOf({ featureLevel }: Metadata): { readonly version: number; readonly prefix: Buffer } {
   const version = featureLevel >= security ? 3 : featureLevel >= archives ? 2 : 1
   const prefix = Buffer.alloc(2)
   prefix.writeUInt16BE(version)
-  return Buffer.concat([prefix, encodeRecord(metadataState, draftOf(metadata), version)])
+  return { version, prefix }
 }
 
 export function decodeMetadata(encoded: Buffer): Metadata {
@@ -243,6 +260,24 @@ export function decodeMetadata(encoded: Buffer): Metadata {
   const decoded = { ...state, topics: topics.map(toTopic) }
   decodedOnce.set(encoded, decoded)
   return restore(decoded)
+}
+
+/** Only the topics, of bytes whose checksum was verified. */
+export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>> {
+  const state = yield* decodeLongRecord(metadataState, versionOf(encoded), longArrays, encoded.subarray(2))
+  checkLevel(state)
+  const topics = new Map<TopicId, Topic>()
+  const meter = new StepMeter()
+  for (const row of state.topics) {
+    const topic = toTopic({ ...row, partitions: [] })
+    const partitions: Partition[] = []
+    for (const one of row.partitions) {
+      partitions.push(toPartition(one, wantedOf(topic, one.assignment)))
+      if (meter.isFullWith(1 + one.chain.length)) yield
+    }
+    topics.set(topic.id, { ...topic, partitions })
+  }
+  return topics
 }
 
 /** The last command whose outcome the metadata remember. */
@@ -301,6 +336,7 @@ export function fromFile(file: Body<typeof metadataFile>): SavedMetadata {
   }
 }
 
+/** It shares only records that never change. */
 function draftOf(metadata: Metadata): StateDraft {
   return {
     featureLevel: metadata.featureLevel,
@@ -309,10 +345,13 @@ function draftOf(metadata: Metadata): StateDraft {
     nextProducerId: metadata.nextProducerId,
     nodes: [...metadata.nodes].map(([id, node]) => ({ id, ...node })),
     removedNodes: [...metadata.removedNodes].map(([id, incarnation]) => ({ id, incarnation })),
-    topics: [...metadata.topics.values()].map(topic => ({
+    topics: lazily([...metadata.topics.values()], topic => ({
       ...topic,
       configs: listOf(topic.configs),
-      partitions: topic.partitions.map(partition => ({ ...partition, chain: partition.chain.map(fromSegment) })),
+      partitions: lazily(topic.partitions, partition => ({
+        ...partition,
+        chain: lazily(partition.chain, fromSegment),
+      })),
     })),
     outcomes: [...metadata.outcomes].map(([requestId, outcome]) =>
       outcome.ok

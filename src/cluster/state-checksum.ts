@@ -12,24 +12,35 @@ import type { Journal } from './journals.ts'
 import type { Metadata, Topic } from './metadata.ts'
 import type { Outcome } from './outcome.ts'
 
+interface Unsummed {
+  readonly id: PartitionId
+  readonly record: Partition | null
+}
+
+/** Of the first sum, at a time: some milliseconds. */
+const backlogSegmentsMax = 10_000
+
 export class StateChecksum {
   #sum = 0
   /** Until then changes of topics and partitions are not noted: the first sum goes through all, and a node by itself takes none. */
   #wasTaken = false
   /** What was changed since the sum was taken, as it was then. */
   readonly #topics = new Map<TopicId, Topic | null>()
-  readonly #partitions = new Map<PartitionKey, { id: PartitionId; before: Partition | null; after: Partition | null }>()
+  /** What was changed since then, as it is now; and what the first sum has not come to yet. */
+  readonly #partitions = new Map<PartitionKey, Unsummed>()
+  readonly #backlog = new Map<PartitionKey, Unsummed>()
+  /** What each partition has in the sum. */
+  readonly #digests = new Map<PartitionKey, number>()
 
   topicChanged(id: TopicId, before: Topic | null): void {
     if (this.#wasTaken && !this.#topics.has(id)) this.#topics.set(id, before)
   }
 
-  partitionChanged(id: PartitionId, before: Partition | null, after: Partition | null): void {
+  partitionChanged(id: PartitionId, record: Partition | null): void {
     if (!this.#wasTaken) return
     const key = partitionKey(id)
-    const changed = this.#partitions.get(key)
-    if (changed === undefined) this.#partitions.set(key, { id, before, after })
-    else changed.after = after
+    this.#backlog.delete(key)
+    this.#partitions.set(key, { id, record })
   }
 
   remembered(requestId: TopicId, outcome: Outcome): void {
@@ -50,11 +61,24 @@ export class StateChecksum {
     this.#add(sign * mixText(6, entry))
   }
 
+  /** Null while the first sum of a large state is not complete: each call takes it further. */
+  ifQuick(metadata: Metadata): number | null {
+    this.#update(metadata, backlogSegmentsMax)
+    return this.#backlog.size === 0 ? this.of(metadata) : null
+  }
+
   of(metadata: Metadata): number {
+    this.#update(metadata, Number.POSITIVE_INFINITY)
+    return mix(digestOfCounters(metadata), this.#sum) >>> 0
+  }
+
+  #update(metadata: Metadata, segmentsMax: number): void {
     for (const topic of this.#wasTaken ? [] : metadata.topics.values()) {
       this.#add(digestOfTopic(topic))
-      for (const [index, partition] of topic.partitions.entries())
-        this.#add(digestOfPartition({ topicId: topic.id, index }, partition))
+      for (const [index, record] of topic.partitions.entries()) {
+        const id = { topicId: topic.id, index }
+        this.#backlog.set(partitionKey(id), { id, record })
+      }
     }
     this.#wasTaken = true
     for (const [id, before] of this.#topics) {
@@ -62,13 +86,22 @@ export class StateChecksum {
       this.#add((after === undefined ? 0 : digestOfTopic(after)) - (before === null ? 0 : digestOfTopic(before)))
     }
     this.#topics.clear()
-    for (const { id, before, after } of this.#partitions.values()) {
-      this.#add(
-        (after === null ? 0 : digestOfPartition(id, after)) - (before === null ? 0 : digestOfPartition(id, before)),
-      )
-    }
+    for (const [key, changed] of this.#partitions) this.#replace(key, changed)
     this.#partitions.clear()
-    return mix(digestOfCounters(metadata), this.#sum) >>> 0
+    let segments = 0
+    for (const [key, unsummed] of this.#backlog) {
+      if (segments >= segmentsMax) break
+      segments += 1 + (unsummed.record?.chain.length ?? 0)
+      this.#replace(key, unsummed)
+      this.#backlog.delete(key)
+    }
+  }
+
+  #replace(key: PartitionKey, { id, record }: Unsummed): void {
+    const digest = record === null ? 0 : digestOfPartition(id, record)
+    this.#add(digest - (this.#digests.get(key) ?? 0))
+    if (record === null) this.#digests.delete(key)
+    else this.#digests.set(key, digest)
   }
 
   #add(digest: number): void {

@@ -329,15 +329,25 @@ function structWriter(struct: StructNode, target: Target, isWhole = true): Write
 export function memberWriters(struct: StructNode, target: Target, name: string | undefined) {
   if (name === undefined)
     return { before: structWriter(struct, target), after: (() => {}) as Write<StructValue>, element: null }
+  const { first, element, rest } = splitAt(struct, target, name)
+  return { before: structWriter(first, target, false), after: structWriter(rest, target), element }
+}
+
+/** The same for reading. */
+export function memberReaders(struct: StructNode, target: Target, name: string | undefined) {
+  if (name === undefined) return { before: structReader(struct, target), after: () => ({}), element: null }
+  const { first, element, rest } = splitAt(struct, target, name)
+  return { before: structReader(first, target, false), after: structReader(rest, target), element }
+}
+
+function splitAt(struct: StructNode, target: Target, name: string) {
   const at = struct.fields.findIndex(field => field.name === name && isInPlace(field, target))
   const type = struct.fields[at]?.type
   invariant(type?.kind === 'array' && type.element.kind === 'struct', 'a long array is one of structs')
-  const first = struct.fields.slice(0, at).filter(field => field.tag === null)
-  const rest = struct.fields.filter((field, i) => i > at || field.tag !== null)
   return {
-    before: structWriter({ ...struct, fields: first }, target, false),
-    after: structWriter({ ...struct, fields: rest }, target),
+    first: { ...struct, fields: struct.fields.slice(0, at).filter(field => field.tag === null) },
     element: type.element,
+    rest: { ...struct, fields: struct.fields.filter((field, i) => i > at || field.tag !== null) },
   }
 }
 

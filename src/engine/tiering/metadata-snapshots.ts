@@ -20,9 +20,16 @@ import type { Command } from '../../cluster/commands.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
 import { lifeFrom } from '../../cluster/lives.ts'
 import { type Metadata, rememberedOutcomesMax, type Topic as TopicRecord } from '../../cluster/metadata.ts'
-import { decodeMetadata, encodeMetadata, lastRequestIn, toFile } from '../../cluster/snapshot.ts'
+import {
+  decodeMetadata,
+  decodeTopicsInSteps,
+  encodeMetadataInSteps,
+  lastRequestIn,
+  toFile,
+} from '../../cluster/snapshot.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { inTurns } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { metadataCopyKey } from '../../objects/keys.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
@@ -287,7 +294,8 @@ export class MetadataCopies implements MetadataCopiesView {
     this.#listedApplied = applied
     const newest = found.copies.at(-1)
     if (!this.#isAsked || newest === undefined || newest.key === this.#readKey) return
-    const { topics } = metadataOf(await readCopy(this.#parts, newest))
+    const { saved } = await readCopy(this.#parts, newest)
+    const topics = await inTurns(this.#parts.clock, decodeTopicsInSteps(saved.state))
     this.#stored = { applied: newest.applied, topics, readable: 0, scrubbed: null }
     this.#readKey = newest.key
     this.#isAsked = false
@@ -432,14 +440,16 @@ export class MetadataCopies implements MetadataCopiesView {
   async #put(): Promise<{ readonly key: string; readonly copy: StoredCopy }> {
     const { store, clusterId, node, topics, nextName } = this.#parts
     const { metadata, raft } = node()
-    const state = encodeMetadata(metadata)
+    // All that goes into the snapshot is taken before the first wait.
     const term = raft.termOf(raft.applied) ?? raft.term
-    const snapshot = { index: raft.applied, term, membership: raft.membership, data: state, checksum: 0 }
+    const snapshot = { index: raft.applied, term, membership: raft.membership, checksum: 0 }
+    const hardState = { term: raft.term, votedFor: raft.votedFor }
     const readable = watermarksOf(topics())
     const { scrubbed } = this
     const copy = { applied: metadata.applied, topics: new Map(metadata.topics), readable: sumOf(readable), scrubbed }
-    const { body, crc32c } = encodeClusterCopy(clusterId, toFile(snapshot, raft), readable, scrubbed)
     const { era, applied } = metadata
+    const data = await inTurns(this.#parts.clock, encodeMetadataInSteps(metadata))
+    const { body, crc32c } = encodeClusterCopy(clusterId, toFile({ ...snapshot, data }, hardState), readable, scrubbed)
     const key = metadataCopyKey(clusterId, { era, applied, ...nextName() })
     this.#hasPut = true
     await store.put(key, body, crc32c, false)

@@ -1,8 +1,12 @@
-/** How late the event loop is: a timer is due every fifty milliseconds, and what it comes late by is noted. */
+/** How late the event loop is: a timer is due every fifty milliseconds, less often on an idle loop, and what it comes late by is noted. */
 import { Histogram } from '../../base/histogram.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
+import { loopActiveMs } from '../../platform/real-time.ts'
 
 const everyMs = 50
+/** While the loop works for less than this share of the time, the timer itself would be much of the node's work. */
+const idleShare = 0.05
+const idleEveryMs = 500
 const boundsMs = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500]
 
 export class LoopDelay {
@@ -12,18 +16,19 @@ export class LoopDelay {
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#schedule()
+    this.#schedule(everyMs)
   }
 
   close(): void {
     this.#timer?.cancel()
   }
 
-  #schedule(): void {
-    const dueMs = this.#clock.monotonicMs() + everyMs
-    this.#timer = this.#clock.setTimer(everyMs, () => {
+  #schedule(waitMs: number): void {
+    const dueMs = this.#clock.monotonicMs() + waitMs
+    const activeMs = loopActiveMs()
+    this.#timer = this.#clock.setTimer(waitMs, () => {
       this.ms.record(Math.max(this.#clock.monotonicMs() - dueMs, 0))
-      this.#schedule()
+      this.#schedule(loopActiveMs() - activeMs < idleShare * waitMs ? idleEveryMs : everyMs)
     })
   }
 }

@@ -310,7 +310,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'tidelog_event_loop_delay_seconds',
     type: 'histogram',
-    help: 'Event loop delay, sampled twenty times per second.',
+    help: 'Event loop delay, sampled twenty times per second, or twice per second on an idle node.',
     tell: ({ subject }) => subject.loopDelayMs,
   },
   {

@@ -1,0 +1,117 @@
+/** Records with very long arrays, written and read in steps. The bytes are those of `encodeRecord`. */
+import { flattenRope, ropeOf } from '../base/rope.ts'
+import { StepMeter, type Steps } from '../io/steps.ts'
+import { memberReaders, memberWriters } from './compile.ts'
+import type { Body, Draft, Message, StructNode } from './messages/schema.ts'
+import { WireReader } from './reader.ts'
+import { WireWriter } from './writer.ts'
+
+/** For a draft: an array whose elements are made only when they are written. A writer needs no more than its length and an iterator. */
+export function lazily<T, Row>(items: readonly T[], toRow: (item: T) => Row): readonly Row[] {
+  const rows = {
+    length: items.length,
+    *[Symbol.iterator]() {
+      for (const item of items) yield toRow(item)
+    },
+  }
+  return rows as unknown as readonly Row[]
+}
+
+/** Copied in one step. */
+const copiedBytesMax = 4 << 20
+
+interface Output {
+  to: WireWriter
+  readonly pieces: Buffer[]
+  readonly meter: StepMeter
+}
+
+type Row = Readonly<Record<string, unknown>>
+type RowWriter = (output: Output, row: Row) => Steps<void> | null
+
+/**
+ * `path` names an array of the body, an array of its elements, and so on; steps end between their elements. The draft must not change
+ * meanwhile. The table is compact, as all on disk are.
+ */
+export function longRecordEncoder<M extends Message>(table: M, version: number, path: readonly string[]) {
+  const write = rowWriter(table.body, version, path)
+  return function* (prefix: Buffer, draft: Draft<M>): Steps<Buffer> {
+    const output: Output = { to: new WireWriter(), pieces: [prefix], meter: new StepMeter() }
+    yield* write(output, draft as Row) ?? []
+    cut(output)
+    return yield* joined(output.pieces)
+  }
+}
+
+function rowWriter(struct: StructNode, version: number, [name, ...deeper]: readonly string[]): RowWriter {
+  const { before, after, element } = memberWriters(struct, { version, flexible: true }, name)
+  if (name === undefined || element === null) {
+    return ({ to }, row) => {
+      before(to, row)
+      after(to, row)
+      return null
+    }
+  }
+  const writeElement = rowWriter(element, version, deeper)
+  return function* (output, row) {
+    const elements = row[name] as readonly Row[]
+    before(output.to, row)
+    output.to.length32(elements.length, true)
+    for (const one of elements) {
+      const steps = writeElement(output, one)
+      if (steps !== null) yield* steps
+      if (!output.meter.isFullWith(1)) continue
+      cut(output)
+      yield
+    }
+    after(output.to, row)
+  }
+}
+
+function cut(output: Output): void {
+  const piece = flattenRope(output.to.finish())
+  output.pieces.push(piece)
+  output.to = new WireWriter(piece.length + 1024)
+}
+
+function* joined(pieces: readonly Buffer[]): Steps<Buffer> {
+  const whole = Buffer.allocUnsafe(pieces.reduce((sum, { length }) => sum + length, 0))
+  let [at, pausedAt] = [0, 0]
+  for (const piece of pieces) {
+    at += piece.copy(whole, at)
+    if (at - pausedAt < copiedBytesMax) continue
+    pausedAt = at
+    yield
+  }
+  return whole
+}
+
+/** Like `decodeRecord`, with `path` as above. */
+export function* decodeLongRecord<M extends Message>(
+  table: M,
+  version: number,
+  path: readonly string[],
+  bytes: Buffer,
+): Steps<Body<M>> {
+  const from = new WireReader(ropeOf(bytes), Number.POSITIVE_INFINITY)
+  const body = yield* rowReader(table.body, version, path)(from, new StepMeter())
+  from.finish()
+  return body as Body<M>
+}
+
+type RowReader = (from: WireReader, meter: StepMeter) => Steps<unknown>
+
+function rowReader(struct: StructNode, version: number, [name, ...deeper]: readonly string[]): RowReader {
+  const { before, after, element } = memberReaders(struct, { version, flexible: true }, name)
+  const readElement = element === null ? null : rowReader(element, version, deeper)
+  return function* (from, meter) {
+    const first = before(from)
+    if (name === undefined || readElement === null) return first
+    const elements: unknown[] = []
+    for (let left = from.lengthCompact(); left > 0; left--) {
+      elements.push(yield* readElement(from, meter))
+      if (meter.isFullWith(1)) yield
+    }
+    return Object.assign(first as Row, { [name]: elements }, after(from))
+  }
+}
