@@ -135,6 +135,8 @@ export class Metadata {
   era = 0
   /** The first segment id that was free after the latest restore: what has a lower one came out of the store. */
   restoredFrom = 0
+  /** All nodes run with `--stateless`, and all topics are diskless. Only a restore sets it. */
+  isStateless = false
   nextSegmentId = 1
   nextProducerId = 1
   featureLevel = firstFeatureLevel

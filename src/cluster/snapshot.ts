@@ -182,6 +182,7 @@ export const metadataState = message({
     departedNodes: tagged(5, 3, array(nodeId), []),
     retiredDisks: tagged(9, 3, int32, 0),
     journals: tagged(10, 3, array(journalTable), []),
+    isStateless: tagged(14, 3, bool, false),
   },
 })
 
@@ -368,6 +369,7 @@ function draftOf(metadata: Metadata): StateDraft {
     retiredDisks: metadata.retiredDisks,
     peers: [...metadata.peers].map(([id, record]) => ({ id, ...record })),
     journals: [...metadata.journals.records.values()],
+    isStateless: metadata.isStateless,
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
   }
@@ -400,6 +402,7 @@ function restore(state: Decoded): Metadata {
   metadata.storeUrl = state.storeUrl
   metadata.era = state.era
   metadata.restoredFrom = state.restoredFrom
+  metadata.isStateless = state.isStateless
   for (const { key, applied } of state.condemned) metadata.condemn(key, applied)
   restoreSecurity(metadata.security, state)
   const scopes = new Map(state.brokerConfigs.map(({ scope, configs }) => [scope, mapOf(configs)]))
@@ -453,7 +456,16 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
   }))
   const { nextSegmentId, nextProducerId, outcomes } = file
   const counters = { featureLevel: 1, applied: outcomes.length, nextSegmentId, nextProducerId }
-  const store = { storeUrl: '', era: 0, restoredFrom: 0 as SegmentId, condemned: [], users: [], acls: [], quotas: [] }
+  const store = {
+    storeUrl: '',
+    era: 0,
+    isStateless: false,
+    restoredFrom: 0 as SegmentId,
+    condemned: [],
+    users: [],
+    acls: [],
+    quotas: [],
+  }
   const members = {
     nodes: file.nodes,
     removedNodes: [],

@@ -135,6 +135,7 @@ function digestOfCounters(metadata: Metadata): number {
     digest = mix(digest, scope)
     for (const [name, value] of configs) digest = mixText(mixText(digest, name), value)
   }
+  if (metadata.isStateless) digest = mixText(digest, 'stateless')
   // Programs that know of no store come to the same where there is none.
   const { storeUrl, era, restoredFrom } = metadata
   return storeUrl === '' && era === 0 ? digest : mixAll(mixText(digest, storeUrl), [era, restoredFrom])
