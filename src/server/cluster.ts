@@ -7,16 +7,15 @@
 import type { NodeId } from '../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../cluster/commands.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
-import { noDisk } from '../cluster/losses.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
-import { KnownNodes, loadPeersFile } from '../engine/joining/known-nodes.ts'
+import { KnownNodes, loadKnownNodes } from '../engine/joining/known-nodes.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import type { Address } from '../platform/sockets/address.ts'
-import { type Admitted, anyNode } from '../wire/peer-join.ts'
+import { type Admitted, anyNode, type PeerAddress } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
@@ -64,11 +63,12 @@ export async function enterCluster(options: ClusterOptions): Promise<(ClusterPla
     if (identity === null) return null
   }
   const nodeId = identity?.nodeId ?? (settings.nodeId === anyNode ? firstNodeId : settings.nodeId)
+  const others = identity === null || settings.isOneMachine === true ? null : await loadKnownNodes(disk, identity)
   const peers = await listen(options, nodeId, identity === null ? undefined : introductionOf(identity))
   try {
     identity ??= await firstIdentity(peers, options)
     if (identity !== null) peers.introduce(introductionOf(identity))
-    if (identity !== null && (await findOthers(peers, identity, options))) {
+    if (identity !== null && (await findOthers(peers, identity, others, options))) {
       return { identity, peers, ...(settings.isOneMachine !== true && { attach: attachTo(peers, options) }) }
     }
     await peers.close()
@@ -103,15 +103,16 @@ async function join(contacts: readonly Address[], options: ClusterOptions): Prom
 }
 
 /** Tells `peers` of the nodes that this one knew when it last ran. False when `signal` came first. */
-async function findOthers(peers: Peers, identity: NodeIdentity, options: ClusterOptions): Promise<boolean> {
-  const { settings, disk } = options
-  if (settings.isOneMachine === true) return true
-  const saved = await loadPeersFile(disk)
-  // A join that was given up may have left the file before this directory became a founder's.
-  const isOwn = saved !== null && [noDisk, identity.diskId].includes(saved.joiningAs)
-  if (isOwn) peers.follow(saved.nodes, 'disk')
+async function findOthers(
+  peers: Peers,
+  identity: NodeIdentity,
+  saved: readonly PeerAddress[] | null,
+  options: ClusterOptions,
+): Promise<boolean> {
+  const { settings } = options
+  if (saved !== null) peers.follow(saved, 'disk')
   // A standalone node must not go on serving its own cluster as if it had joined.
-  if (settings.join === undefined || (isOwn && (identity.isGuest || saved.nodes.length > 0))) return true
+  if (settings.join === undefined || (saved !== null && (identity.isGuest || saved.length > 0))) return true
   const found = await askContacts(settings.join, contact => askForCluster(peers, contact), options)
   if (found !== null) peers.follow(found.nodes, 'disk')
   return found !== null

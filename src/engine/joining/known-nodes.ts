@@ -6,6 +6,8 @@
 import { isDiskFull } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
+import { hasLeft } from '../../cluster/departures.ts'
+import type { NodeIdentity } from '../../cluster/identity.ts'
 import { noDisk } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { diskId, peerAddress } from '../../cluster/record-tables.ts'
@@ -27,6 +29,13 @@ const peersTable = message({
 
 export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersTable)
 
+/** Null where the node has never known more than its settings say. */
+export async function loadKnownNodes(disk: Disk, identity: NodeIdentity): Promise<readonly PeerAddress[] | null> {
+  const saved = await loadPeersFile(disk)
+  // A join that was given up may have left the file before this directory became a founder's.
+  return saved !== null && [noDisk, identity.diskId].includes(saved.joiningAs) ? saved.nodes : null
+}
+
 export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joiningAs: DiskId = noDisk): Promise<void> {
   return saveWhole(disk, path, peersTable, { joiningAs, nodes })
 }
@@ -46,8 +55,6 @@ export interface KnownNodesParts {
 type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewLife' | 'request'>
 
 const publishMs = 10_000
-
-const hasLeft = ({ removedNodes, peers }: Metadata, nodeId: NodeId) => removedNodes.has(nodeId) && peers.has(nodeId)
 
 export class KnownNodes {
   readonly #parts: KnownNodesParts
