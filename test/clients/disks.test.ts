@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
+import { apis } from '../../src/wire/api-keys.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
 import { refusal } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { runTidelog, Tidelog } from '../support/tidelog.ts'
+import { runTidelog, steadyPort, steadyPorts, Tidelog } from '../support/tidelog.ts'
 
 const addressesOf = ({ stdout }: Tidelog) => /kafka=(\S+)/.exec(stdout)?.[1] ?? ''
 
@@ -59,6 +61,27 @@ it('three data disks run three nodes, and two of them start without the first', 
   assert.equal(addressesOf(rest).split(',').length, 2)
   await produce(rest, 'two')
   assert.equal(await consume(rest), 'one\ntwo\n')
+})
+
+it('a machine with two disks joins a cluster, and each disk is a node of it', async () => {
+  await using folder = await tempDir()
+  const [first = '', a = '', b = '', secret = ''] = ['first', 'a', 'b', 'secret'].map(name => join(folder.path, name))
+  await writeFile(secret, 'a secret of sixteen bytes and more')
+  const [contact, own] = [await steadyPort(), await steadyPorts([0, 100])]
+  const peerFlags = (port: number) => ['--peer-port', String(port), '--cluster-secret-file', secret]
+  await using founder = await Tidelog.start({ dataDir: first, flags: peerFlags(contact) })
+  await produce(founder, 'one')
+  const flags = ['--data-dir', b, '--rack', 'cellar', '--join', `localhost:${contact}`, ...peerFlags(own)]
+  await using machine = await Tidelog.start({ dataDir: a, flags })
+  await using client = await KafkaClient.connect(founder.port)
+  const { brokers } = await client.call(apis.metadata, 9, { topics: [] })
+  assert.deepEqual(
+    brokers.map(({ nodeId, rack }) => `${nodeId} ${rack}`),
+    ['1 null', '2 cellar', '3 cellar'],
+  )
+  assert.equal(await consume(machine), 'one\n')
+  await machine.stop()
+  assert.match(await refusal({ dataDir: a, flags: ['--data-dir', b] }), /start with --join/)
 })
 
 it('a command line whose last --data-dir has the data keeps using only that one', async () => {

@@ -21,10 +21,10 @@ export async function readSettingsWithDisks(sources: SettingSources): Promise<Re
   const { settings, warnings } = readSettings({ ...sources, flags })
   if (settings.shards !== 1 && settings.shards !== disks.length)
     throw new TidelogError('CONFIG', 'several --data-dir start one shard for each; leave out --shards.')
-  if (settings.cluster !== null)
+  if (settings.cluster !== null && settings.cluster.join === undefined)
     throw new TidelogError(
       'CONFIG',
-      'several --data-dir start one node for each, and --peers is for one node; start a process for each disk.',
+      'several --data-dir start one node for each, and --peers or --peer-port is for one node; use --join, or start a process for each disk.',
     )
   return { settings: { ...settings, shards: disks.length, disks }, warnings }
 }

@@ -38,7 +38,12 @@ export async function startShards(settings: Settings, warnings: readonly string[
   const labels = await labelsOf(settings.disks ?? [])
   const places = await settleMachine(settings, labels, log)
   const words = [...ownProgram(), ...process.argv.slice(2)] as [string, ...string[]]
-  const byNode = new Map(places.map(place => [settingsOfShard(settings, place).cluster!.nodeId as number, place]))
+  // Shards that join may not have their ids yet, and are counted from 1.
+  const isJoining = settings.cluster !== null
+  const numberOf = (place: ShardPlace) =>
+    isJoining ? place.index + 1 : settingsOfShard(settings, place).cluster!.nodeId
+  const byNode = new Map(places.map(place => [numberOf(place), place]))
+  const spare = isJoining ? settings.shards - 1 : Math.floor((settings.shards - 1) / 2)
   const readyLines = new Map<number, string>()
   const refusals = new Set<string>()
   let wasWhole = false
@@ -46,8 +51,8 @@ export async function startShards(settings: Settings, warnings: readonly string[
     {
       commands: new Map([...byNode.keys()].map(node => [node, words])),
       restarts: true,
-      // Once the disks have formed their cluster, a majority of them can start it.
-      mayLack: labels.some(label => label !== null) ? Math.floor((settings.shards - 1) / 2) : 0,
+      // After the first start, disks may have failed. A cluster of their own needs a majority of them.
+      mayLack: labels.some(label => label !== null) ? spare : 0,
       environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardPlace) }),
       onLine: null,
       onReady: (node, line) => readyLines.set(node, line),
@@ -85,6 +90,8 @@ async function settleMachine(
     if (label !== null) await checkDisk(disks![index]!, { index, count: shards })
   // The first disk may be the one that has failed.
   const known = labels.find(label => label !== null)
+  if (settings.cluster === null && (known?.nodeId ?? 0) < 0)
+    throw new TidelogError('CONFIG', 'these data directories have joined a cluster; start with --join.')
   const options = { acceptDataLoss, restore: restore !== false, shards, journalDir, warn: () => undefined }
   // Released again for the first shard: nobody who uses the directory is disturbed.
   const lock = await (known === undefined

@@ -45,7 +45,10 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   stopped.then(() => unwanted.abort())
   const { openLog } = await import('../../server/logging/log.ts')
   const wholeLog = await openLog(settings.logLevel, process.stderr.isTTY)
-  const log = shard === null ? wholeLog : wholeLog.child({ node: settings.nodeId?.nodeId })
+  const log =
+    shard === null
+      ? wholeLog
+      : wholeLog.child(settings.nodeId === null ? { shard: shard.index + 1 } : { node: settings.nodeId.nodeId })
   const onFatal = (error: unknown) => failFast(log, error)
   process.on('uncaughtException', onFatal)
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)

@@ -412,7 +412,7 @@ function interpret(
   }
   const cluster = readCluster({ peers: find('peers'), join: find('join') }, given, findings)
   const shards = read('shards', parseShards)
-  if (cluster !== null && (shards ?? 1) > 1)
+  if (cluster !== null && cluster.join === undefined && (shards ?? 1) > 1)
     errors.push(`--shards are all nodes of their cluster, and ${otherNodesBy(find)}; leave out one of them.`)
   const settings = {
     dataDir: read('data-dir', parsePath),
@@ -526,7 +526,7 @@ function readStore(given: GivenSetting | undefined, errors: string[]): StorePlac
 }
 
 function otherNodesBy(find: (name: OptionName) => GivenSetting | undefined): string {
-  return find('join') ? '--join names others' : find('peers') ? '--peers names others' : '--peer-port lets others join'
+  return find('peers') ? '--peers names others' : '--peer-port lets others join'
 }
 
 function readBrokerConfigs(places: readonly (readonly GivenSetting[])[], errors: string[]): BrokerConfigs | null {

@@ -11,6 +11,7 @@ import { invariant } from '../../base/invariant.ts'
 import { type BrokerConfigs, parseBrokerConfigs } from '../../config/configs.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { WantedPort } from '../../platform/sockets/bind.ts'
+import { type ClusterSettings, ownAddress } from './cluster-settings.ts'
 import { shardVariable } from './environment.ts'
 import type { DoorPort, Settings } from './settings.ts'
 
@@ -44,12 +45,6 @@ export const environmentOfShard = (place: ShardPlace) => ({ [shardVariable]: JSO
 
 /** What the shard with that index is started with. */
 export function settingsOfShard(settings: Settings, { index, ...machine }: ShardPlace): Settings {
-  const nodes = machine.peerPorts.map((port, at) => ({
-    nodeId: nodeIdOf(machine, at),
-    address: { host: 'localhost', port },
-  }))
-  const own = nodes[index]
-  invariant(own !== undefined, 'a machine has as many ports for its shards as shards')
   const raised = (port: number) => (port === 0 ? 0 : port + index * stride)
   const raisedAddress = (address: Address | null) => address && { ...address, port: raised(address.port) }
   const raisedDoor = (door: DoorPort | null) => door && { ...door, port: raised(door.port) }
@@ -57,14 +52,7 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
     ...settings,
     dataDir: settings.disks?.[index] ?? dataDirOf(settings.dataDir, index),
     ...(settings.journalDir !== undefined && { journalDir: dataDirOf(settings.journalDir, index) }),
-    nodeId: { nodeId: own.nodeId, isRequired: true },
-    cluster: {
-      nodeId: own.nodeId,
-      nodes,
-      listen: own.address,
-      secret: Buffer.from(machine.secret),
-      isOneMachine: true,
-    },
+    ...(settings.cluster === null ? ofOwnCluster(machine, index) : ofJoined(settings, settings.cluster, index)),
     port: raised(settings.port),
     advertise: raisedAddress(settings.advertise),
     listeners:
@@ -83,7 +71,35 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
   }
 }
 
-const nodeIdOf = ({ nodeId }: Machine, index: number) => (nodeId + index * stride) as NodeId
+type Membership = Pick<Settings, 'nodeId' | 'cluster'>
+
+/** The shards are the whole cluster. */
+function ofOwnCluster(machine: Machine, index: number): Membership {
+  const nodes = machine.peerPorts.map((port, at) => ({
+    nodeId: nodeIdOf(machine, at),
+    address: { host: 'localhost', port },
+  }))
+  const own = nodes[index]
+  invariant(own !== undefined, 'a machine has as many ports for its shards as shards')
+  const { nodeId, address: listen } = own
+  return {
+    nodeId: { nodeId, isRequired: true },
+    cluster: { nodeId, nodes, listen, secret: Buffer.from(machine.secret), isOneMachine: true },
+  }
+}
+
+/** With `--join`, each shard joins by itself. The cluster gives the ids, unless the first one is given. */
+function ofJoined({ nodeId: given }: Settings, cluster: ClusterSettings, index: number): Membership {
+  const raised = (address: Address) => ({ ...address, port: address.port + index * stride })
+  const nodeId = given === null ? cluster.nodeId : nodeIdOf(given, index)
+  const nodes = [{ nodeId, address: raised(ownAddress(cluster)) }]
+  return {
+    nodeId: given && { ...given, nodeId },
+    cluster: { ...cluster, nodeId, nodes, listen: raised(cluster.listen) },
+  }
+}
+
+const nodeIdOf = ({ nodeId }: Pick<Machine, 'nodeId'>, index: number) => (nodeId + index * stride) as NodeId
 
 /** The id of the first shard, by that of another. */
 export const firstNodeIdOf = (shard?: { readonly nodeId: number; readonly index: number }) =>
@@ -107,7 +123,7 @@ const oneCopy = {
 }
 
 /** Memory is the machine's, and each shard gets its part. */
-function brokerOfShard({ broker, disks }: Settings, shards: number): BrokerConfigs {
+function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): BrokerConfigs {
   const { logCacheBytesMax, requestBudgetBytesMax, archive, compaction } = broker.settings
   const parts = {
     'tidelog.log.cache.bytes': logCacheBytesMax,
@@ -116,7 +132,7 @@ function brokerOfShard({ broker, disks }: Settings, shards: number): BrokerConfi
     'log.cleaner.dedupe.buffer.size': compaction.mapBytesMax,
   }
   const parsed = parseBrokerConfigs([
-    ...Object.entries(disks === undefined ? oneCopy : {}),
+    ...Object.entries(disks === undefined && cluster === null ? oneCopy : {}),
     ...broker.given,
     ...Object.entries(parts).map(([name, bytes]) => [name, String(partOf(bytes, shards))] as const),
   ])
@@ -132,10 +148,11 @@ function partOf(bytes: number, shards: number): number {
 }
 
 /** The ports that somebody asked for; the others may be taken, and such a door stays closed. */
-export function portsOfShard({ host, port, listeners, textPort, httpPort }: Settings): readonly WantedPort[] {
+export function portsOfShard({ host, port, listeners, textPort, httpPort, cluster }: Settings): readonly WantedPort[] {
   const ports: WantedPort[] = []
   for (const listener of listeners ?? [{ host, port }])
     ports.push({ host: listener.host, port: listener.port, portOption: 'port' })
+  if (cluster?.join !== undefined) ports.push({ ...cluster.listen, portOption: 'peer-port' })
   if (textPort?.isGiven) ports.push({ host, port: textPort.port, portOption: 'text-port' })
   if (httpPort?.isGiven) ports.push({ host, port: httpPort.port, portOption: 'http-port' })
   return ports.filter(({ port }) => port !== 0)
