@@ -43,7 +43,7 @@ export const verbs: readonly Verb[] = [
   { name: 'bench', summary: 'Measure a broker.', load: () => import('./bench/command.ts') },
   {
     name: 'cluster',
-    summary: 'Run a local cluster; describe, check and recover a cluster.',
+    summary: 'Run a local cluster; describe, check, shrink and recover a cluster.',
     load: () => import('./cluster/command.ts'),
   },
   {

@@ -131,11 +131,11 @@ export class ControlLoop {
   #look(nowMs: number): void {
     this.#lookedMs = nowMs
     const { metadata, peer, ports } = this.#node
-    const { grantor } = this.#leases
+    const { grantor, spaceOf } = this.#leases
     const { isLeaving } = this.#ports
     const roomOf = (nodeId: NodeId) => this.#leases.roomOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, isLeaving, roomOf })
+    const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, isLeaving, roomOf, spaceOf })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {
       // The metadata is what knows of the files of a deleted topic.

@@ -8,7 +8,9 @@ import { collect, parseDuration, parsePair, wholeNumber } from '../terminal/valu
 const nodesMax = 9
 
 export function define(program: Command): void {
-  const cluster = program.command('cluster').description('Run a local cluster; describe, check and recover a cluster.')
+  const cluster = program
+    .command('cluster')
+    .description('Run a local cluster; describe, check, shrink and recover a cluster.')
   verb(cluster, 'info', 'Describe a cluster: nodes, leaders and problems (tidelog only).')
     .addOption(brokersOption())
     .addOption(outputOption())
@@ -24,6 +26,21 @@ export function define(program: Command): void {
     .addOption(httpOption())
     .option('--wait <DURATION>', 'wait up to this long for the cluster to be healthy: 30s', parseDuration)
     .action(async flags => (await import('./show.ts')).showClusterHealth(flags))
+  const leaving = (name: string, description: string) =>
+    verb(cluster, name, description)
+      .argument('<NODE>', 'the node’s id', wholeNumber(0, 2 ** 31 - 1))
+      .addOption(brokersOption())
+      .addOption(outputOption())
+  leaving('drain', 'Move a node’s leaders and replicas to other nodes, so that it can be removed (tidelog only).')
+    .option('--wait [DURATION]', 'show the progress until the node is drained, or for this long: 10m', parseDuration)
+    .action(async (node, flags) => (await import('./leave.ts')).drainNode(node, flags))
+  leaving('undrain', 'Cancel a drain: the node gets leaders and replicas again (tidelog only).').action(
+    async (node, flags) => (await import('./leave.ts')).undrainNode(node, flags),
+  )
+  leaving('remove', 'Remove a drained or dead node from the cluster for good (tidelog only).')
+    .option('--dead', 'the node is down, and its disk is lost for good')
+    .option('--accept-data-loss', 'with --dead: give up records that only this node has')
+    .action(async (node, flags) => (await import('./leave.ts')).removeNode(node, flags))
   verb(
     cluster,
     'recover',

@@ -11,6 +11,8 @@ import { problemLines } from './problem-lines.ts'
 interface ShownNode {
   readonly id: number
   readonly up: boolean
+  /** Left out by older brokers. */
+  readonly state?: string
   readonly controller: boolean
   readonly voter: boolean
   readonly rack: string | null
@@ -38,10 +40,11 @@ interface ClusterFacts {
   readonly partitions: { readonly total: number }
   readonly problems: readonly { readonly code: string; readonly message: string }[]
   readonly affected: readonly Affected[]
-  /** These three are left out by older brokers. */
+  /** These are left out by older brokers. */
   readonly notes?: readonly { readonly code: string; readonly message: string }[]
   readonly missingBytes?: number
   readonly lost?: readonly Json[]
+  readonly drains?: readonly Json[]
 }
 
 type Flags = BrokerFlags & HttpFlags & OutputFlags
@@ -61,9 +64,9 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
     () => askCluster(flags),
     ({ status }) => status === 'healthy',
   )
-  const { status, problems, affected, partitions, notes = [], missingBytes = null, lost = [] } = cluster
+  const { status, problems, affected, partitions, notes = [], missingBytes = null, lost = [], drains = [] } = cluster
   await show(flags.output, {
-    data: { status, problems, notes, partitions, missingBytes, lost, affected } as unknown as Json,
+    data: { status, problems, notes, partitions, missingBytes, lost, drains, affected } as unknown as Json,
     names: () => [status],
     table: () => `${headOf(cluster)}${affected.length === 0 ? '' : `\n${affectedTable(affected)}`}`,
   })
@@ -99,12 +102,17 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
   return lines.map(line => `${line}\n`).join('')
 }
 
+function stateText(isUp: boolean, state: string): string {
+  if (state === 'active') return isUp ? 'up' : 'down'
+  return isUp || state === 'lost' ? state : `${state}, down`
+}
+
 function nodeTable(nodes: readonly ShownNode[]): string {
   const hasRoles = nodes.some(({ roles }) => roles?.length === 1)
   return tableOf<ShownNode>(
     [
       { title: 'node', of: ({ id }) => id, right: true },
-      { title: 'state', of: ({ up }) => (up ? 'up' : 'down') },
+      { title: 'state', of: ({ up, state = 'active' }) => stateText(up, state) },
       { title: 'role', of: ({ controller, voter }) => (controller ? 'leader' : voter ? 'voter' : 'learner') },
       ...(hasRoles ? [{ title: 'serves as', of: ({ roles }: ShownNode) => roles?.join(',') ?? null }] : []),
       { title: 'leads', of: ({ leads }) => leads, right: true },

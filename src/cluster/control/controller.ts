@@ -35,6 +35,7 @@ import { hasStorageRole, mayStore, mayWrite } from '../eligibility.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 import { type LoadByNode, loadOf } from '../node-load.ts'
 import { type Balancer, balance, createBalancer } from './balancer.ts'
+import type { Spaces } from './disk-relief.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
 import { addPlacement, type PlacementWish, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
@@ -75,7 +76,7 @@ export const defaultControllerSettings: ControllerSettings = {
   growPauseMs: 2000,
   rotationPauseMs: 5000,
   purgeMs: 2000,
-  absenceMs: 10_000,
+  absenceMs: 300_000,
   voterAbsenceMs: 30_000,
   repairMs: 10_000,
   repairBytesPerNodeMax: 512 << 20,
@@ -120,7 +121,7 @@ export interface Controller {
 }
 
 /** What a round sees. */
-export interface Round {
+export interface Round extends Spaces {
   readonly metadata: Metadata
   readonly nowMs: number
   readonly wallMs: number
@@ -148,7 +149,7 @@ export function createController(settings: ControllerSettings): Controller {
 }
 
 /** What the leader knows when a round begins. */
-export interface ControlInput {
+export interface ControlInput extends Spaces {
   readonly metadata: Metadata
   readonly grantor: Grantor
   /** The monotonic clock: it paces. */
@@ -183,7 +184,7 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   const withRoom = [...metadata.nodes.keys()].filter(
     id => isStaying(id) && roomOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
   ).length
-  const view = { isLive: live, isStaying, roomOf, withRoom }
+  const view = { spaceOf: input.spaceOf, isLive: live, isStaying, roomOf, withRoom }
   const round: Round = { metadata, nowMs, wallMs, ...view, loads, orders: [] }
   forget(controller, nowMs)
   tellLeases(controller, round, grantor)

@@ -12,7 +12,7 @@ export interface Space {
 
 export interface Spaces {
   /** As the nodes say; null for one that has not. */
-  readonly spaceOf?: (nodeId: NodeId) => Space | null
+  readonly spaceOf?: ((nodeId: NodeId) => Space | null) | undefined
 }
 
 const shares = { begins: 0.85, ends: 0.8, receives: 0.75 }

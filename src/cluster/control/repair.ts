@@ -11,6 +11,7 @@ import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
   isArchived,
+  isStored,
   needsNoReplica,
   type Partition,
   type PartitionId,
@@ -37,7 +38,6 @@ import {
   receiversOf,
   sendOrder,
 } from './copy-orders.ts'
-import type { Spaces } from './disk-relief.ts'
 
 /** Of one partition, in one round. */
 const removalsMax = 32
@@ -77,7 +77,7 @@ export function createRepairs(): Repairs {
   return { ...createCopyOrders(), queue: new AuditQueue(), removals: new Map(), absences: new Map(), ...timing }
 }
 
-export function repair(repairs: Repairs, settings: ControllerSettings, round: Round & Spaces): void {
+export function repair(repairs: Repairs, settings: ControllerSettings, round: Round): void {
   const { queue, underWay, removals, relief } = repairs
   const { metadata, nowMs, spaceOf } = round
   relief.update(metadata.nodes.keys(), id => (mayStore(metadata.nodes.get(id)) && spaceOf?.(id)) || null, nowMs)
@@ -176,7 +176,7 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
   for (; next < record.chain.length && budget.work > 0; next++) {
     const segment = record.chain[next] as Segment
     budget.work--
-    if (segment.end === null) continue
+    if (segment.end === null || isStored(segment)) continue
     if (segment.state !== 'deleting' && (needsNoReplica(segment) || isWhole(audit, segment, record))) continue
     budget.work -= workOfOthers
     if (segment.state === 'deleting') removeLost(repairs, round, id, segment)

@@ -56,7 +56,8 @@ export function drawTuning(prng: Prng): ClusterTuning {
     raft: drawRaft(prng),
     chain: drawChain(prng),
     liveness: defaultLivenessSettings,
-    controller: defaultControllerSettings,
+    // A run lasts a minute.
+    controller: { ...defaultControllerSettings, absenceMs: 10_000 },
   }
 }
 
