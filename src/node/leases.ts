@@ -28,11 +28,12 @@ import type { NodeView } from './view.ts'
 type Renewal = Omit<Extract<PeerMessage, { readonly type: 'renew' }>, 'type'>
 type Grant = Omit<Extract<PeerMessage, { readonly type: 'granted' }>, 'type'>
 
-const learnerFactor = 2.5
+const seldomFactor = 2.5
 const earlyShare = 0.75
 
 export interface LeasePorts {
-  readonly isVoter: () => boolean
+  /** The node is idle, or one of the learners, which may be many. */
+  readonly mayRenewSeldom: () => boolean
   readonly onLease: (untilMs: number) => void
   /** Said again with each grant. */
   readonly onFull: (nodes: readonly NodeId[]) => void
@@ -86,11 +87,11 @@ export class Leases {
     this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) * earlyShare })
   }
 
-  /** Learners may be many, and renew less often while most of their lease is left. */
+  /** Seldom only while most of the lease is left: a lost renewal is made up for quickly. */
   #renewMs(nowMs: number): number {
     const { renewMs, sessionMs } = this.#node.settings.liveness
     const isSafe = this.#holder.untilMs - nowMs > (2 * sessionMs) / 3
-    return isSafe && !this.#ports.isVoter() ? learnerFactor * renewMs : renewMs
+    return isSafe && this.#ports.mayRenewSeldom() ? seldomFactor * renewMs : renewMs
   }
 
   applied(index: number): void {

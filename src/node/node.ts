@@ -18,7 +18,8 @@ import type { Room } from '../cluster/control/room.ts'
 import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
-import { encodeMetadata } from '../cluster/snapshot.ts'
+import { encodeMetadata, encodeMetadataInSteps } from '../cluster/snapshot.ts'
+import { inTurns } from '../io/steps.ts'
 import type { Snapshot } from '../raft/events.ts'
 import { isVoter, type Membership } from '../raft/membership.ts'
 import type { RaftEntry } from '../raft/storage.ts'
@@ -76,7 +77,7 @@ export class Node implements NodeView {
     this.#start = start
     this.awaitsNewLife = start.isRestored === true
     this.#ticker = new Ticker(ports.clock, settings, {
-      tick: (nowMs, isRaftDue) => this.#enter(() => this.#tick(nowMs, isRaftDue)),
+      tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
       pace: () => this.#pace,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
@@ -90,7 +91,7 @@ export class Node implements NodeView {
         apply: entry => this.#apply(entry),
         afterApply: () => this.#afterApply(),
         restore: snapshot => this.#restore(snapshot),
-        checksum: () => this.metadata.checksum(),
+        checksum: () => this.metadata.checksumIfQuick(),
         encode: () => encodeMetadata(this.metadata),
         encodeEmpty: () => encodeMetadata(new Metadata()),
         onRole: (role, term) => {
@@ -134,7 +135,7 @@ export class Node implements NodeView {
     // By itself a node has nobody else's word for it: what its disk has lost may have been the topic.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
     this.#leases = new Leases(this, this.#proposals, {
-      isVoter: () => isVoter(this.#raft.membership, this.peer),
+      mayRenewSeldom: () => this.#ticker.isResting || !isVoter(this.#raft.membership, this.peer),
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
       onFull: nodes => this.#chain.feed({ type: 'full', nodes }),
       meter: this.load,
@@ -398,6 +399,17 @@ export class Node implements NodeView {
     return this.#raft.snapshotIndex as LogIndex
   }
 
+  /** The same without holding the event loop for all of a large state. */
+  async saveSnapshotInSteps(): Promise<LogIndex> {
+    const { metadata, applied } = this
+    if (applied > this.#raft.snapshotIndex && !this.#isOver) {
+      const data = await inTurns(this.ports.clock, encodeMetadataInSteps(metadata))
+      // Otherwise a snapshot of the leader's has replaced that state, and perhaps its history.
+      if (metadata === this.metadata) this.#enter(() => this.#raft.keepSnapshot(applied, data))
+    }
+    return this.#raft.snapshotIndex as LogIndex
+  }
+
   /** Has another member lead Raft, if this one does. */
   transferLead(to: NodeId): void {
     this.#enter(() => this.#raft.feed({ type: 'transfer', to }))
@@ -509,8 +521,8 @@ export class Node implements NodeView {
 
   // ── time
 
-  #tick(nowMs: number, isRaftDue: boolean): void {
-    if (isRaftDue && !this.#raft.isAlone) this.#raft.tick()
+  #tick(nowMs: number, raftTicks: number): void {
+    for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick()
     this.#leases.tick(nowMs)
     if (!this.awaitsNewLife) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)

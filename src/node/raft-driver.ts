@@ -26,7 +26,8 @@ export interface RaftMachine {
   /** A run of entries has been applied, or a snapshot restored. */
   readonly afterApply: () => void
   readonly restore: (snapshot: Snapshot) => void
-  readonly checksum: () => number
+  /** Null: this state is not compared. */
+  readonly checksum: () => number | null
   /** The whole state. */
   readonly encode: () => Buffer
   /** The state before the first entry. */
@@ -167,6 +168,11 @@ export class RaftDriver {
   saveSnapshot(): void {
     if (this.#applied <= this.snapshotIndex) return
     this.feed({ type: 'snapshotTaken', index: this.#applied, data: this.#options.machine.encode() })
+  }
+
+  /** The same with a state that was encoded over some time: `index` is what was applied when that began. */
+  keepSnapshot(index: LogIndex, data: Buffer): void {
+    this.feed({ type: 'snapshotTaken', index, data })
   }
 
   feed(event: RaftEvent): void {

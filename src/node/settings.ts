@@ -18,7 +18,7 @@ if (chain === null) throw new Error('the settings of a node lie within their bou
 export const nodeSettings: NodeSettings = {
   raft: {
     electionTicks: 10,
-    heartbeatTicks: 1,
+    heartbeatTicks: 2,
     sparesLearners: true,
     inflightMessagesMax: 64,
     inflightBytesMax: mib,

@@ -1,5 +1,5 @@
 /**
- * The timer of a node. It ticks often while something may need attention. Otherwise a member of a cluster rests until Raft's next tick,
+ * The timer of a node. It ticks often while something may need attention. Otherwise a member of a cluster rests for as long as Raft's heartbeats are apart,
  * and a standalone node sleeps.
  */
 import type { Clock, Timer } from '../io/clock.ts'
@@ -11,24 +11,28 @@ const settledMs = 1000
 
 export type Pace = 'busy' | 'resting' | 'asleep'
 
+type TickerSettings = Pick<NodeSettings, 'tickMs' | 'raftTickMs'> & {
+  readonly raft: Pick<NodeSettings['raft'], 'heartbeatTicks'>
+}
+
 export interface TickerPorts {
-  tick(nowMs: number, isRaftDue: boolean): void
+  tick(nowMs: number, raftTicks: number): void
   /** The slowest that will do now. */
   pace(): Pace
 }
 
 export class Ticker {
   readonly #clock: Clock
-  readonly #settings: Pick<NodeSettings, 'tickMs' | 'raftTickMs'>
+  readonly #settings: TickerSettings
   readonly #ports: TickerPorts
   #timer: Timer | null = null
   /** Of the timer that is set. */
   #pace: Pace = 'busy'
   #stirredMs = 0
-  #raftDueMs = Number.NEGATIVE_INFINITY
+  #raftTickedMs = Number.NEGATIVE_INFINITY
   #isStopped = false
 
-  constructor(clock: Clock, settings: Pick<NodeSettings, 'tickMs' | 'raftTickMs'>, ports: TickerPorts) {
+  constructor(clock: Clock, settings: TickerSettings, ports: TickerPorts) {
     this.#clock = clock
     this.#settings = settings
     this.#ports = ports
@@ -50,8 +54,9 @@ export class Ticker {
 
   /** The next tick comes soon. */
   hurry(): void {
-    if (this.#pace === 'busy') return
-    this.#timer?.cancel()
+    // During a tick no timer is set, and the pace is chosen after it.
+    if (this.#pace === 'busy' || this.#timer === null) return
+    this.#timer.cancel()
     this.#set('busy')
   }
 
@@ -62,21 +67,26 @@ export class Ticker {
 
   #set(pace: Pace): void {
     if (this.#isStopped) return
-    const { tickMs, raftTickMs } = this.#settings
-    const restMs = () => Math.min(Math.ceil(this.#raftDueMs - this.#clock.monotonicMs()), raftTickMs)
-    const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? tickMs : Math.max(restMs(), tickMs)
+    const { tickMs } = this.#settings
+    const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? tickMs : Math.max(this.#restMs(), tickMs)
     this.#pace = pace
     this.#timer = this.#clock.setTimer(delayMs, () => this.#tick())
   }
 
+  #restMs(): number {
+    const wholeMs = this.#settings.raft.heartbeatTicks * this.#settings.raftTickMs
+    return Math.min(Math.ceil(this.#raftTickedMs + wholeMs - this.#clock.monotonicMs()), wholeMs)
+  }
+
   #tick(): void {
+    const { raftTickMs, raft } = this.#settings
     const nowMs = this.#clock.monotonicMs()
-    // A timer may fire a little early.
-    const isRaftDue = this.isResting || nowMs >= this.#raftDueMs
-    if (isRaftDue) this.#raftDueMs = nowMs + this.#settings.raftTickMs
-    // No timer is set now, and so nobody sets a second one.
-    this.#pace = 'busy'
-    this.#ports.tick(nowMs, isRaftDue)
+    // A timer may fire a little early. And a node that stalled must not take that time for the leader's silence.
+    const passed = this.isResting ? raft.heartbeatTicks : Math.floor((nowMs - this.#raftTickedMs) / raftTickMs)
+    const raftTicks = Math.min(passed, raft.heartbeatTicks)
+    if (raftTicks !== 0) this.#raftTickedMs = nowMs
+    this.#timer = null
+    this.#ports.tick(nowMs, raftTicks)
     this.start()
   }
 }

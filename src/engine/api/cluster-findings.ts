@@ -44,6 +44,7 @@ export interface ClusterNote {
     | 'QUORUM_IN_ONE_RACK'
     | 'REASSIGNING'
     | 'STORE_FAILING'
+    | 'METADATA_LARGE'
   readonly message: string
 }
 

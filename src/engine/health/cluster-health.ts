@@ -9,6 +9,7 @@ import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
 import { storageNodeIds } from '../../cluster/eligibility.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
+import { inTurns } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { type ClusterProblem, type Findings, metadataBehind, storeStopped } from '../api/cluster-findings.ts'
 import { Debounce } from '../api/debounce.ts'
@@ -21,6 +22,8 @@ import { ReplicaCensus } from '../partition/replica-census.ts'
 import { skewTexts } from './clock-skew.ts'
 import { viewCluster } from './cluster-view.ts'
 import { type ReplicasByNode, reportOf } from './corruption-report.ts'
+import { loggedTopics } from './logged-topics.ts'
+import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
 
 export interface ClusterHealthParts {
@@ -48,7 +51,7 @@ export class ClusterHealth implements Health {
 
   constructor(parts: ClusterHealthParts) {
     this.#parts = parts
-    this.#logs = new Debounce(parts.clock, logDelayMs, () => this.#log())
+    this.#logs = new Debounce(parts.clock, logDelayMs, () => void this.#look())
     this.departures = new Departures(parts.clock, parts.node)
     this.census = new ReplicaCensus(parts.clock, parts.node)
   }
@@ -81,7 +84,10 @@ export class ClusterHealth implements Health {
     const warning = this.#parts.storage.archive?.warning ?? null
     const failing =
       warning === null ? [] : [{ code: 'STORE_FAILING', message: `node ${node.peer.nodeId}: ${warning}` } as const]
-    return { problems: [...memberProblems(node), ...ofStore], notes: [...notes, ...failing] }
+    return {
+      problems: [...memberProblems(node), ...ofStore],
+      notes: [...notes, ...failing, ...sizeNotes(node.metadata)],
+    }
   }
 
   ownCorruption(): CorruptionReport {
@@ -122,9 +128,17 @@ export class ClusterHealth implements Health {
     if (this.#parts.node().others.length > 0) this.#logs.request()
   }
 
-  #log(): void {
+  async #look(): Promise<void> {
+    const { storage, clock, node } = this.#parts
+    const segmentsOf = ({ id }: Topic, index: number) =>
+      node().metadata.partition({ topicId: id, index })?.chain.length ?? -1
+    const ids = await inTurns(clock, loggedTopics(storage.topics(), segmentsOf))
+    if (!this.#logs.isStopped) this.#log(storage.topics().filter(({ id }) => ids.has(id)))
+  }
+
+  #log(topics: readonly Topic[]): void {
     const { storage, onEvent } = this.#parts
-    const { problems, notes, lost } = viewCluster(storage, storage.topics(), loggedMax)
+    const { problems, notes, lost } = viewCluster(storage, topics, loggedMax)
     if (problems.some(({ code }) => code === 'METADATA_BEHIND')) {
       this.#logSoon()
       return

@@ -73,6 +73,9 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
     chain('writer.ts', 'const vouches = hasLease(turn.chain)', 'const vouches = turn.chain.nowMs >= 0'),
   ]),
+  planted('idle-writer-sleeps-past-lease', 'an idle node trusts the time of its last tick', 1, [
+    { file: 'src/node/chain-driver.ts', find: "if (event.type !== 'tick') this.#readClock(this.#chain)", replace: '' },
+  ]),
   planted('close', 'forgets producers when it goes on after a restart', 30, [
     chain('resume.ts', 'local.producers = tableOf(producers)', 'local.producers = tableOf([])'),
   ]),

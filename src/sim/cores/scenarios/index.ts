@@ -13,7 +13,7 @@
  *      8  full disks                                                 (a node's: full-disk)
  *      9  failed syncs: sync-fails-at-…, in crashes; errors of reads, bit rot, torn tails (a node's: failed-sync, rot, sweep)
  *     10  slow disks, links and loops; backlogs                      slowness, silences, loads
- *     11  clocks                                                     clocks
+ *     11  clocks                                                     clocks, idleness
  *     12  too many deaths                                            disks
  *     13  empty, smallest and full segments                          sizes
  *     14  deletion against repair, recovery and readers              removals
@@ -41,6 +41,7 @@ import { cuts } from './cuts.ts'
 import { delays } from './delays.ts'
 import { disks } from './disks.ts'
 import { leaderships } from './elections.ts'
+import { idlenesses } from './idleness.ts'
 import { leaders } from './leaders.ts'
 import { loads } from './loads.ts'
 import { moves } from './moves.ts'
@@ -73,6 +74,7 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...slownesses,
   ...loads,
   ...clocks,
+  ...idlenesses,
   ...sizes,
   ...removals,
   ...retries,

@@ -1,0 +1,24 @@
+/** Finds the topics of which the broker log may have something to say, without holding the event loop for all partitions. */
+import { StepMeter, type Steps } from '../../io/steps.ts'
+import type { Topic } from '../api/storage.ts'
+
+/** Those with one replica, with min.insync.replicas=1, or with records that cannot be read. Leaves the replicas of all counted. */
+export function* loggedTopics(
+  topics: readonly Topic[],
+  segmentsOf: (topic: Topic, index: number) => number,
+): Steps<Set<Topic['id']>> {
+  const meter = new StepMeter()
+  const found = new Set<Topic['id']>()
+  for (const topic of topics) {
+    if (topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1) found.add(topic.id)
+    for (const partition of topic.partitions) {
+      const segments = segmentsOf(topic, partition.index)
+      // Its topic was deleted between two steps.
+      if (segments < 0) break
+      const { wanted, unreadable } = partition.redundancy
+      if (wanted === 1 || unreadable.length > 0) found.add(topic.id)
+      if (meter.isFullWith(1 + segments)) yield
+    }
+  }
+  return found
+}

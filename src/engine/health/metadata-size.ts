@@ -1,0 +1,25 @@
+/** Every node keeps all metadata in memory, and reads all of it at a start. Beyond these sizes nothing is refused, but nothing is tested. */
+import type { Metadata } from '../../cluster/metadata.ts'
+import type { ClusterNote } from '../api/cluster-findings.ts'
+
+export const partitionsMax = 20_000
+export const segmentsMax = 200_000
+const nearShare = 0.8
+
+export function sizeNotes({ topics }: Pick<Metadata, 'topics'>): ClusterNote[] {
+  let [partitions, segments] = [0, 0]
+  for (const topic of topics.values()) {
+    partitions += topic.partitions.length
+    for (const { chain } of topic.partitions) segments += chain.length
+  }
+  return [
+    ...noteOn(partitions, partitionsMax, 'partitions', 'delete topics, or put new ones on another cluster'),
+    ...noteOn(segments, segmentsMax, 'segments', 'raise segment.bytes and segment.ms, or shorten retention'),
+  ]
+}
+
+function noteOn(count: number, max: number, what: string, advice: string): ClusterNote[] {
+  if (count < nearShare * max) return []
+  const message = `the cluster has ${count} ${what}, ${count > max ? 'more than' : 'close to'} the ${max} that it is built for: ${advice}`
+  return [{ code: 'METADATA_LARGE', message }]
+}
