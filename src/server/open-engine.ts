@@ -133,7 +133,7 @@ export class OpenEngine {
       onDiskFull: why => health.diskFull(why),
       onUsersGone,
       ...(intercept === undefined ? {} : { intercept }),
-      ...(cluster === null ? {} : { cluster }),
+      ...(cluster === null ? {} : { cluster, role: settings.role }),
     })
   }
 }

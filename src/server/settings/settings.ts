@@ -10,6 +10,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
@@ -38,6 +39,8 @@ export interface Settings {
   readonly nodeId: GivenNodeId | null
   /** Null: this node is by itself. */
   readonly cluster: ClusterSettings | null
+  /** Left out for both roles. */
+  readonly role?: NodeRole
   /** How many nodes this machine has: `shards.ts` says what each of them is started with. */
   readonly shards: number
   /** Of the doors other than Kafka's, and of that, too, unless `listeners` says more. */
@@ -187,6 +190,12 @@ export const optionTable = [
     value: 'HOST:PORT,…',
     default: null,
     help: 'join a running cluster through the inter-node address of any of its nodes; with --node-id, replace that node',
+  },
+  {
+    name: 'roles',
+    value: 'ROLES',
+    default: 'broker,storage',
+    help: 'what this node of a cluster does: a broker serves clients, and a storage node holds replicas',
   },
   {
     name: 'peer-host',
@@ -414,7 +423,11 @@ function interpret(
   const shards = read('shards', parseShards)
   if (cluster !== null && cluster.join === undefined && (shards ?? 1) > 1)
     errors.push(`--shards are all nodes of their cluster, and ${otherNodesBy(find)}; leave out one of them.`)
+  const role = read('roles', parseRoles) ?? 'both'
+  if (role !== 'both' && cluster === null)
+    errors.push(`--roles ${role} needs other nodes that have the other role; add --peers or --join, or leave it out.`)
   const settings = {
+    ...(role === 'both' ? {} : { role }),
     dataDir: read('data-dir', parsePath),
     ...(find('journal-dir') && { journalDir: read('journal-dir', parsePath) }),
     nodeId: nodeId === undefined ? null : { nodeId, isRequired: cluster !== null || !find('node-id')?.isKafkas },
@@ -527,6 +540,13 @@ function readStore(given: GivenSetting | undefined, errors: string[]): StorePlac
 
 function otherNodesBy(find: (name: OptionName) => GivenSetting | undefined): string {
   return find('peers') ? '--peers names others' : '--peer-port lets others join'
+}
+
+function parseRoles(text: string): NodeRole | Problem {
+  const roles = new Set(text.split(',').map(role => role.trim()))
+  if ([...roles].some(role => role !== 'broker' && role !== 'storage'))
+    return new Problem('must be broker, storage or broker,storage')
+  return roles.size === 2 ? 'both' : roles.has('broker') ? 'broker' : 'storage'
 }
 
 function readBrokerConfigs(places: readonly (readonly GivenSetting[])[], errors: string[]): BrokerConfigs | null {

@@ -4,21 +4,24 @@ import type { ClusterMutant } from './mutant-list.ts'
 
 const chain = (file: string, find: string, replace: string): Edit => ({ file: `src/chain/${file}`, find, replace })
 
-function planted(name: string, ...edits: readonly Edit[]): ClusterMutant {
-  return { name, scenario: 'roles', seed: 1, seedsMax: 100, edits }
+function planted(name: string, seed: number, ...edits: readonly Edit[]): ClusterMutant {
+  return { name, scenario: 'roles', seed, seedsMax: 100, edits }
 }
 
 export const roleMutants: readonly ClusterMutant[] = [
   planted(
     'counts a cache copy in the acknowledgement quorum',
+    1,
     chain('writer.ts', 'quorumEnd(writer)', 'writer.isCache ? (longestEnd(writer) as Offset) : quorumEnd(writer)'),
   ),
   planted(
     'answers acks=1 from a cache copy',
+    31,
     chain('writer.ts', 'writer.isCache ? longestEnd(writer)', 'writer.isCache ? writer.next'),
   ),
   planted(
     'a cache copy answers a fence',
+    2,
     chain(
       'recoverer.ts',
       'for (const { nodeId } of replicas) {',
@@ -28,6 +31,7 @@ export const roleMutants: readonly ClusterMutant[] = [
   ),
   planted(
     'trusts a cache copy after a start',
+    4,
     chain('replica.ts', 'isCache ? { ...opened, isCache } : opened', 'opened'),
   ),
 ]
