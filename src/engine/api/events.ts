@@ -41,6 +41,8 @@ export type ClusterEvent =
   /** Null: this node knows of none. */
   | { readonly event: 'controller'; readonly node: NodeId | null }
   | { readonly event: 'node'; readonly node: NodeId; readonly state: 'down' | 'back' | 'joined' }
+  /** This node has joined, and the balancer has given it its share. */
+  | { readonly event: 'share'; readonly node: NodeId; readonly writes: number; readonly partitions: number }
   /** One sentence for each clock that is wrong; none when they agree again. */
   | { readonly event: 'clocks'; readonly problems: readonly string[] }
   | ({ readonly event: 'note' } & ClusterNote)

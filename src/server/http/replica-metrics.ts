@@ -31,4 +31,21 @@ export const replicaMetrics: readonly Metric[] = [
     help: 'Partitions in the cluster with records that have no replica left and have not been given up.',
     tell: ({ cluster }) => cluster.withLostRecords,
   },
+  {
+    name: 'tidelog_cluster_node_load_bytes_per_second',
+    type: 'gauge',
+    help: 'Bytes produced to (in) and fetched from (out) the partitions that a node leads, as the balancer sees them; no series for an idle node.',
+    labels: ['node', 'direction'],
+    tell: ({ subject }) =>
+      (subject.engine().node.load.status?.loads ?? []).flatMap(({ nodeId, bytesIn, bytesOut }) => [
+        { labels: { node: String(nodeId), direction: 'in' }, value: bytesIn },
+        { labels: { node: String(nodeId), direction: 'out' }, value: bytesOut },
+      ]),
+  },
+  {
+    name: 'tidelog_cluster_partition_moves',
+    type: 'gauge',
+    help: 'Partitions whose leader or open replicas the balancer is moving.',
+    tell: ({ subject }) => subject.engine().node.load.status?.moves.length ?? 0,
+  },
 ]

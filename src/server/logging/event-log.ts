@@ -73,7 +73,7 @@ function lineOf(event: BrokerEvent): Line {
   if (event.event === 'group') return groupLine(event.group, event.news)
   if (event.event === 'transaction') return transactionLine(event.transactionalId, event.news)
   if (event.event === 'controller' || event.event === 'node' || event.event === 'clocks') return clusterLine(event)
-  if (event.event === 'note' || event.event === 'records lost') return clusterLine(event)
+  if (event.event === 'note' || event.event === 'records lost' || event.event === 'share') return clusterLine(event)
   const { event: message, ...fields } = event
   if (!('by' in fields))
     return { level: levels[message] ?? 'info', component: 'topics', message: messages[message] ?? message, fields }
@@ -115,6 +115,9 @@ function clusterLine(event: ClusterEvent): Line {
     return line('warn', 'no replica of these records is left; see tidelog cluster give-up', range)
   }
   const { node } = event
+  if (event.event === 'share') {
+    return line('info', `joined as node ${node}; writes ${event.writes} of ${event.partitions} partitions`, { node })
+  }
   if (event.event === 'node') return line('info', `node ${node} ${nodeStates[event.state]}`, { node })
   return node === null
     ? line('info', 'the cluster has no controller')

@@ -21,42 +21,70 @@ const majorityLost: NodesScenario = {
   title:
     'a majority of the disks is lost; after `cluster recover` all that the survivors had is there, and new nodes join',
   run: async run => {
-    const { prng } = run
     const ledger = await beginLedger(run)
     const order = run.shuffledNodeIds()
-    const survivors = order.slice(0, order.length === 5 ? prng.pick([1, 2, 2, 2]) : 1)
-    const lost = order.slice(survivors.length)
-    // Survivors fall behind one after the other, so that their logs differ.
-    for (const [i, nodeId] of survivors.entries()) {
-      if (prng.chance(0.6)) run.part(order.slice(0, i + 1), order.slice(i + 1))
-      await run.pass(2500 * prng.float())
-      const ahead = run.engines.find(engine => engine.nodeId === order[i + 1])
-      ahead
-        ?.createTopic({ name: `after-${nodeId}`, partitions: 1, replicationFactor: 1, configs: new Map() })
-        .catch(() => {})
-      await run.pass(500 * prng.float())
-    }
-    const used = usedNumbers(run)
-    await destroy(run, ledger, lost)
-    const had = whatTheyHave(run, survivors)
-    for (const nodeId of survivors) if (prng.chance(0.4)) restart(run, nodeId)
-    const returning = prng.chance(0.4) ? (lost[0] as number) : null
-    for (const nodeId of lost) if (nodeId !== returning && prng.chance(0.5)) await replace(run, nodeId)
-    const advises = (nodeId: number) => run.machine(nodeId).warnings.some(text => text.includes('cluster recover'))
-    if (!(await run.poll(() => survivors.every(advises), 100, startLimitMs))) {
-      return run.broken('silent survivor', 'a node without a majority does not say what to do')
-    }
-    await recoverCluster(run, survivors, lost)
-    if (returning !== null) await returnInVain(run, returning)
-    for (const nodeId of lost) if (run.machine(nodeId).life === null) await replace(run, nodeId)
-    await allServe(run)
-    await ledger.check(had.whyKept)
-    if (run.isBroken) return
-    const gone = had.topics.find(name => run.engines[0]?.topicByName(name) === undefined)
-    if (gone !== undefined) return run.broken('lost', `topic ${gone}, although a survivor knew it`)
-    checkNewLife(run, ledger, used)
-    await mustHeal(run)
+    const survivors = order.slice(0, order.length === 5 ? run.prng.pick([1, 2, 2, 2]) : 1)
+    await loseMajority(run, ledger, order, survivors)
   },
+}
+
+const votersLost: NodesScenario = {
+  ...wishes,
+  fiveShare: 0,
+  name: 'nodes-recover-learner',
+  title: 'four nodes lose two voters, or all three; `cluster recover` keeps all that the learner had',
+  run: async run => {
+    const ledger = await beginLedger(run)
+    const learner = await run.add()
+    await run.pass(2000 + 1000 * run.prng.float())
+    const voters = run.shuffledNodeIds().filter(nodeId => nodeId !== learner)
+    if (run.engines.some(engine => engine.quorum().observers[0]?.nodeId !== learner)) {
+      return run.broken('no learner', 'the fourth node is not a learner')
+    }
+    const order = [learner, ...voters]
+    await loseMajority(run, ledger, order, order.slice(0, run.prng.pick([1, 2])))
+  },
+}
+
+/** `order`: all nodes, the survivors first. */
+async function loseMajority(
+  run: NodesRun,
+  ledger: Ledger,
+  order: readonly number[],
+  survivors: number[],
+): Promise<void> {
+  const { prng } = run
+  const lost = order.slice(survivors.length)
+  // Survivors fall behind one after the other, so that their logs differ.
+  for (const [i, nodeId] of survivors.entries()) {
+    if (prng.chance(0.6)) run.part(order.slice(0, i + 1), order.slice(i + 1))
+    await run.pass(2500 * prng.float())
+    const ahead = run.engines.find(engine => engine.nodeId === order[i + 1])
+    ahead
+      ?.createTopic({ name: `after-${nodeId}`, partitions: 1, replicationFactor: 1, configs: new Map() })
+      .catch(() => {})
+    await run.pass(500 * prng.float())
+  }
+  const used = usedNumbers(run)
+  await destroy(run, ledger, lost)
+  const had = whatTheyHave(run, survivors)
+  for (const nodeId of survivors) if (prng.chance(0.4)) restart(run, nodeId)
+  const returning = prng.chance(0.4) ? (lost[0] as number) : null
+  for (const nodeId of lost) if (nodeId !== returning && prng.chance(0.5)) await replace(run, nodeId)
+  const advises = (nodeId: number) => run.machine(nodeId).warnings.some(text => text.includes('cluster recover'))
+  if (!(await run.poll(() => survivors.every(advises), 100, startLimitMs))) {
+    return run.broken('silent survivor', 'a node without a majority does not say what to do')
+  }
+  await recoverCluster(run, survivors, lost)
+  if (returning !== null) await returnInVain(run, returning)
+  for (const nodeId of lost) if (run.machine(nodeId).life === null) await replace(run, nodeId)
+  await allServe(run)
+  await ledger.check(had.whyKept)
+  if (run.isBroken) return
+  const gone = had.topics.find(name => run.engines[0]?.topicByName(name) === undefined)
+  if (gone !== undefined) return run.broken('lost', `topic ${gone}, although a survivor knew it`)
+  checkNewLife(run, ledger, used)
+  await mustHeal(run)
 }
 
 const partitionLost: NodesScenario = {
@@ -153,7 +181,7 @@ const backupsApart: NodesScenario = {
   },
 }
 
-export const lossScenarios: readonly NodesScenario[] = [majorityLost, partitionLost, backupsApart]
+export const lossScenarios: readonly NodesScenario[] = [majorityLost, votersLost, partitionLost, backupsApart]
 
 async function beginLedger(run: NodesRun): Promise<Ledger> {
   const ledger = new Ledger(run)

@@ -1,4 +1,5 @@
 /** Whole nodes under faults, each kind alone and all together. */
+import { balanceScenarios } from './balance-scenarios.ts'
 import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { joinScenarios } from './joins/scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
@@ -78,6 +79,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...[transactions, compaction, oneAway],
   ...operatorScenarios,
   ...lossScenarios,
+  ...balanceScenarios,
   ...joinScenarios,
   ...rackScenarios,
 ]

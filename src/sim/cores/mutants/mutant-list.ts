@@ -6,6 +6,7 @@
  * other runs as the cores move on.
  */
 import type { Edit } from '../../single/mutant-list.ts'
+import { voterAndBalanceMutants } from './elastic-mutants.ts'
 import { roleMutants } from './role-mutants.ts'
 
 export interface ClusterMutant {
@@ -388,6 +389,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     raft('core.ts', 'handedOut: snapshotIndex,', 'handedOut: 0 as LogIndex,'),
   ]),
   ...roleMutants,
+  ...voterAndBalanceMutants,
 ]
 
 function planted(scenario: string, name: string, seed: number, edits: readonly Edit[]): ClusterMutant {
