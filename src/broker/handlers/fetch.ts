@@ -31,11 +31,11 @@ import {
   partitionsByKey,
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
-import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '../records/nearest-replica.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
+import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '../request/nearest-replica.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 type TopicAnswer = FetchResponse['responses'][number]

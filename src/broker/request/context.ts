@@ -16,9 +16,9 @@ import type { ClientQuotas } from '../access/client-quotas.ts'
 import type { AnswerMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
-import type { ReadReferrals } from '../records/nearest-replica.ts'
 import type { ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
+import type { ReadReferrals } from './nearest-replica.ts'
 import type { TopicMaker } from './topic-creation.ts'
 
 /** What the server knows of a connection; the same object for all of its requests. */

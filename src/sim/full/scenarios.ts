@@ -4,7 +4,7 @@ import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { joinScenarios } from './joins/scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
-import { rackScenarios } from './racks/scenarios.ts'
+import { rackScenarios } from './rack-scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 
 /** Until a node counts as gone, and others have its part. */

@@ -2,20 +2,20 @@
  * Consumers with `client.rack`, which go where `PreferredReadReplica` sends them. Like franz-go, they leave a follower after an error
  * only if the leader has changed. In the end each must have reached the end of its partition, and have seen what the leader serves.
  */
-import type { Offset } from '../../../base/ids.ts'
-import type { Prng } from '../../../base/prng.ts'
-import { flattenRope, ropeOf, sliceRope } from '../../../base/rope.ts'
-import type { ConnectionContext } from '../../../broker/request/context.ts'
-import { copyIn } from '../../../node/links.ts'
-import { apis } from '../../../wire/api-keys.ts'
-import { decodeResponse, encodeRequest } from '../../../wire/exchange.ts'
-import { frameLengthBytes } from '../../../wire/frame.ts'
-import { kafkaErrorName } from '../../../wire/kafka-errors.ts'
-import { inFull } from '../../single/world.ts'
-import type { Placed } from '../../transactions/oracle.ts'
-import { committedValues } from '../../transactions/records.ts'
-import type { NodesCluster } from '../cluster.ts'
-import type { Life } from '../machine.ts'
+import type { Offset } from '../../base/ids.ts'
+import type { Prng } from '../../base/prng.ts'
+import { flattenRope, ropeOf, sliceRope } from '../../base/rope.ts'
+import type { ConnectionContext } from '../../broker/request/context.ts'
+import { copyIn } from '../../node/links.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
+import { frameLengthBytes } from '../../wire/frame.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { inFull } from '../single/world.ts'
+import type { Placed } from '../transactions/oracle.ts'
+import { committedValues } from '../transactions/records.ts'
+import type { NodesCluster } from './cluster.ts'
+import type { Life } from './machine.ts'
 
 const fetchVersion = 11
 const waitMs = 500

@@ -1,8 +1,8 @@
 /** Consumers in every rack read the transactional topic, with both isolation levels, and are compared with a reader of the leader. */
-import type { TransactionOracle } from '../../transactions/oracle.ts'
-import { inputTopic } from '../../transactions/workload.ts'
-import type { Feature, NodesCluster } from '../cluster.ts'
-import { RackConsumer } from './consumers.ts'
+import type { TransactionOracle } from '../transactions/oracle.ts'
+import { inputTopic } from '../transactions/workload.ts'
+import type { Feature, NodesCluster } from './cluster.ts'
+import { RackConsumer } from './rack-consumers.ts'
 
 const racks = ['a', 'b', 'c']
 const caughtUpLimitMs = 60_000

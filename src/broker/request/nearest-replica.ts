@@ -9,9 +9,9 @@ import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { ConnectionContext, RequestContext } from '../request/context.ts'
-import { nodesSeenBy } from '../request/nodes.ts'
-import { type Found, nothingFound, notWanted, type Wanted } from './fetch-read.ts'
+import { type Found, nothingFound, notWanted, type Wanted } from '../records/fetch-read.ts'
+import type { ConnectionContext, RequestContext } from './context.ts'
+import { nodesSeenBy } from './nodes.ts'
 
 /** A consumer that is back this soon, at the offset at which it was sent away, was not served there. */
 const returnMsMax = 30_000

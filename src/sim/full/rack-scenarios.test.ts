@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runNodes } from '../run.ts'
-import { rackScenarios } from './scenarios.ts'
+import { rackScenarios } from './rack-scenarios.ts'
+import { runNodes } from './run.ts'
 
 const [calm, faulty] = rackScenarios
 
