@@ -112,6 +112,7 @@ describe('the manual names only what exists', () => {
       'auto.offset.reset',
       'bootstrap.servers',
       'check.crcs',
+      'client.rack',
       'enable.idempotence',
       'exactly.once.source.support',
       'group.instance.id',
