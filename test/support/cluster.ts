@@ -57,6 +57,11 @@ export class Cluster implements AsyncDisposable {
     process.kill(this.node(id).pid, 'SIGKILL')
   }
 
+  /** What the command and its nodes have logged. */
+  get log(): string {
+    return this.#command.stderr
+  }
+
   /** How often it was whole again after a node had ended. */
   get recoveries(): number {
     return this.#command.stderr.split('all nodes are ready again').length - 1

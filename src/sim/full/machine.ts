@@ -3,6 +3,7 @@
  * a start to its end; what a later life has of it is what the disk kept.
  */
 
+import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { Broker } from '../../broker/broker.ts'
@@ -207,7 +208,9 @@ export class Machine {
     const io = { disk: life.disk, clock, random, compute: takingTime(clock, random), ...store }
     const fail = (error: unknown) => {
       if (life.isOver) return
-      onBroken('node failed', `node ${nodeId}: ${inFull(error)}`)
+      const isRemoved = this.mayBeRefused && error instanceof TidelogError && error.code === 'CONFIG'
+      if (isRemoved) this.#end('was removed', ended => void ended.disk.kill())
+      else onBroken('node failed', `node ${nodeId}: ${inFull(error)}`)
     }
     const note = (event: object) => scheduler.note('report', `node ${nodeId} ${JSON.stringify(event)}`, 0, 0)
     const onEvent = (event: BrokerEvent) => {

@@ -1,0 +1,36 @@
+/** Planted bugs of drains and removals. */
+export const leavingMutants = [
+  {
+    name: 'a draining node is a target of repair',
+    scenario: 'nodes-drain-cost',
+    seedsMax: 5,
+    kinds: ['replica on a draining node'],
+    edits: [
+      {
+        file: 'src/cluster/control/copy-orders.ts',
+        find: 'mayStore(node) && isLive(nodeId) &&',
+        replace: 'isLive(nodeId) &&',
+      },
+    ],
+  },
+  {
+    name: 'a node is removed before the successors of its replicas are complete',
+    scenario: 'nodes-drain',
+    seedsMax: 20,
+    kinds: ['a removal took a last replica'],
+    edits: [
+      {
+        file: 'src/cluster/holdings.ts',
+        find: 'if (holders.length >= config.replicas) continue',
+        replace: 'if (holders.length >= config.replicas - 1) continue',
+      },
+    ],
+  },
+  {
+    name: 'a dead node takes a last replica along unasked',
+    scenario: 'nodes-remove-dead',
+    seedsMax: 10,
+    kinds: ['a removal took a last replica'],
+    edits: [{ file: 'src/cluster/departures.ts', find: 'acceptsDataLoss === true ? null :', replace: 'true ? null :' }],
+  },
+]
