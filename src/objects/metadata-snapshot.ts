@@ -10,25 +10,25 @@ import type { PartitionId } from '../chain/segment.ts'
 import { offset } from '../cluster/record-tables.ts'
 import { fromFile, metadataFile, type SavedMetadata } from '../cluster/snapshot.ts'
 import { decodeWhole, encodeWhole } from '../log/whole-file.ts'
-import { array, bytes, type Draft, int64, message, struct, tagged, uuid } from '../wire/messages/schema.ts'
+import { array, bytes, type Draft, int64, message, records, struct, tagged, uuid } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
 import type { ClusterId } from './keys.ts'
 
-export const clusterCopy = message({
-  name: 'ClusterCopy',
-  ...onDisk,
-  versions: [0, 0],
-  body: {
-    clusterId: uuid,
-    /** As the whole file of that name. */
-    metadata: bytes,
-    /** Of topics that are not deleted, by partition; -1 where the node that made the copy did not know. */
-    highWatermarks: array(struct({ topicId: uuid, offsets: array(offset) })),
-    /** Where the scrubber goes on, and when it was there; -1 for nowhere yet. */
-    scrubNext: tagged(0, 0, int64, -1),
-    scrubbedAtMs: tagged(1, 0, int64, -1),
-  },
-})
+const fields = {
+  clusterId: uuid,
+  /** As the whole file of that name. */
+  metadata: bytes,
+  /** Of topics that are not deleted, by partition; -1 where the node that made the copy did not know. */
+  highWatermarks: array(struct({ topicId: uuid, offsets: array(offset) })),
+  /** Where the scrubber goes on, and when it was there; -1 for nowhere yet. */
+  scrubNext: tagged(0, 0, int64, -1),
+  scrubbedAtMs: tagged(1, 0, int64, -1),
+}
+
+const head = { name: 'ClusterCopy', ...onDisk, versions: [0, 0] } as const
+export const clusterCopy = message({ ...head, body: fields })
+/** The same bytes, written without joining the pieces of the file: it may have tens of megabytes. */
+const clusterCopyInPieces = message({ ...head, body: { ...fields, metadata: records } })
 
 /** Among all objects in the order of the metadata, the next one to be checked. */
 export interface ScrubPlace {
@@ -55,9 +55,14 @@ export function encodeClusterCopy(
   highWatermarks: readonly TopicWatermarks[],
   scrubbed: ScrubPlace | null = null,
 ): { readonly body: Rope; readonly crc32c: number } {
-  const metadata = Buffer.concat(encodeWhole(metadataFile, file))
+  const metadata = ropeFrom(encodeWhole(metadataFile, file))
   const place = scrubbed === null ? {} : { scrubNext: scrubbed.next, scrubbedAtMs: scrubbed.atMs }
-  const chunks = encodeWhole(clusterCopy, { clusterId: clusterId as TopicId, metadata, highWatermarks, ...place })
+  const chunks = encodeWhole(clusterCopyInPieces, {
+    clusterId: clusterId as TopicId,
+    metadata,
+    highWatermarks,
+    ...place,
+  })
   return { body: ropeFrom(chunks), crc32c: chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0) }
 }
 

@@ -7,6 +7,7 @@
  * Until the last command nothing has changed for anybody, so a crash, a full disk or a change of leader costs the work and nothing else.
  * Reads go over from the old to the new between two steps of this node.
  */
+
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
@@ -20,8 +21,10 @@ import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Timer } from '../../io/clock.ts'
+import { sleep } from '../../io/clock.ts'
 import type { LastOfProducer } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
+import { StepMeter } from '../../io/steps.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import { type Made, runRound, Unwanted } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
@@ -164,6 +167,7 @@ export class Compactor {
   async #dirtiest(): Promise<Candidate | null> {
     const nowMs = this.#parts.store.io.clock.monotonicMs()
     let dirtiest: Candidate | null = null
+    const meter = new StepMeter()
     for (const topic of this.#parts.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
@@ -173,6 +177,9 @@ export class Compactor {
         const plan = await this.#planOf(topic, partition, id).catch(error =>
           this.#leave({ topic, partition, id }, error),
         )
+        const segments = this.#parts.node().metadata.partition(id)?.chain.length ?? 1
+        if (meter.isFullWith(segments)) await sleep(this.#parts.store.io.clock, 0)
+        if (this.#isClosed) return null
         if (plan === null) continue
         if (dirtiest === null || plan.dirtyRatio > dirtiest.plan.dirtyRatio) dirtiest = { topic, partition, id, plan }
       }
