@@ -22,6 +22,7 @@ import type { PeerMessage } from '../../node/peer-messages.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { bind } from '../../platform/sockets/bind.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
+import { keepAliveTiming } from '../../wire/keep-alive.ts'
 import {
   AcceptorHandshake,
   type Agreement,
@@ -40,7 +41,6 @@ import { peersFirst } from '../tls/peers-first.ts'
 import type { SentRope } from './calls.ts'
 import { Complaints } from './complaints.ts'
 import { factsOf, type Greeting, greet } from './greeting.ts'
-import { keepAliveTiming } from './keep-alive.ts'
 import { Reach } from './reach.ts'
 import { refusalText } from './refusal-text.ts'
 import { Refusals } from './refusals.ts'

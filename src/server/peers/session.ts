@@ -3,7 +3,7 @@
  * The session is up when all three stand, and over when one of them breaks; nothing is read before and nothing told after.
  *
  * A broken connection is noticed at once where the system says so. Where it does not (a cut cable, a stopped process) silence
- * tells: each side says that it lives when it has nothing else to say (`keep-alive.ts`).
+ * tells: each side says that it lives when it has nothing else to say (`wire/keep-alive.ts`).
  */
 
 import type { Peer } from '../../chain/messages.ts'
@@ -13,11 +13,11 @@ import { decodePeerMessage, encodePeerMessage, isReadableAt } from '../../node/p
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
+import { type FrameUse, isRoutine, KeepAlive, type PeerKeepAlive, timingOf } from '../../wire/keep-alive.ts'
 import { connectionKinds, type ReceivedFrame, writePeerFrame } from '../../wire/peer.ts'
 import type { Agreement, PeerChannel } from '../../wire/peer-handshake.ts'
 import { type PeerAddress, readAddresses, writeAddresses } from '../../wire/peer-join.ts'
 import { type CallHandler, type CallStream, PeerCalls } from './calls.ts'
-import { type FrameUse, isRoutine, KeepAlive, type PeerKeepAlive, timingOf } from './keep-alive.ts'
 import type { PeerStream } from './stream.ts'
 
 /**

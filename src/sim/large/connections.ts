@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type ClockMessage, ClusterClock } from '../../node/cluster-clock.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
-import { type FrameUse, KeepAlive, keepAliveTiming, timingOf } from '../../server/peers/keep-alive.ts'
+import { type FrameUse, KeepAlive, keepAliveTiming, timingOf } from '../../wire/keep-alive.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import type { Cluster } from '../cores/cluster.ts'
 

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
 import { nodeSettings } from '../../node/settings.ts'
-import { keepAliveTiming } from '../../server/peers/keep-alive.ts'
+import { keepAliveTiming } from '../../wire/keep-alive.ts'
 import { Cluster } from '../cores/cluster.ts'
 import type { SimNode } from '../cores/node.ts'
 import { Connections } from './connections.ts'

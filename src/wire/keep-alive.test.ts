@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Prng } from '../../base/prng.ts'
+import { Prng } from '../base/prng.ts'
 import { type FrameUse, KeepAlive, keepAliveTiming, timingOf } from './keep-alive.ts'
 
 const { aliveMs, silentMsMax, idleMs } = keepAliveTiming
