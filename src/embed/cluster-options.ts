@@ -28,7 +28,7 @@ export interface ClusterStartOptions
 
 const brokersDefault = 3
 /** They share one event loop. */
-const brokersMax = 9
+export const brokersMax = 9
 
 const optionNames: ReadonlySet<string> = new Set([
   'brokers',
@@ -64,6 +64,29 @@ export function checkClusterOptions(options: ClusterStartOptions): CheckedCluste
     racks: [...racks],
     nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId),
   }
+}
+
+/** What `add` takes; everything may be left out. */
+export interface AddBrokerOptions {
+  /** By default the next of the cluster's `racks`, if it has any. */
+  readonly rack?: string
+  /** Broker configs for this broker, on top of the cluster's. */
+  readonly configs?: ClusterStartOptions['configs']
+}
+
+/** The options of a cluster, as one added broker has them. Throws `CONFIG` with what is wrong. */
+export function checkAddOptions(
+  cluster: ClusterStartOptions,
+  options: AddBrokerOptions,
+): Pick<CheckedClusterOptions, 'settings' | 'racks'> {
+  checkNames(options, new Set(['rack', 'configs']), 'add')
+  const { rack, configs = {} } = options
+  if (rack !== undefined && (typeof rack !== 'string' || rack === ''))
+    throw new TidelogError('CONFIG', 'rack must be a name.')
+  checkOptions({ configs })
+  const own = { configs: { ...cluster.configs, ...configs }, ...(rack !== undefined && { racks: [rack] }) }
+  const { settings, racks } = checkClusterOptions({ ...cluster, ...own })
+  return { settings, racks }
 }
 
 /** The settings that all brokers share, with this one's rack. */

@@ -156,3 +156,20 @@ it('a cluster leaves nothing open, whatever state it is in', async () => {
     return now.length <= before.length
   })
 })
+
+describe('add()', () => {
+  it('grows a cluster of one, two brokers at once, and the added brokers outlive the first', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    await assert.rejects(cluster.add({ rack: '' }), /rack must be a name/)
+    await assert.rejects(cluster.add({ configs: { 'num.partitions': 'many' } }), /num\.partitions/)
+    const added = await Promise.all([cluster.add({ rack: 'b' }), cluster.add()])
+    assert.deepEqual([added.toSorted(), cluster.brokers.length], [[2, 3], 3])
+    const { engine } = cluster.broker(1)
+    assert.equal(engine.nodes().find(({ nodeId }) => nodeId === added[0])?.rack, 'b')
+    await cluster.createTopic('tides')
+    await cluster.broker(3).produce('tides', { value: 'high' })
+    await cluster.kill(1)
+    await cluster.writerOf('tides', 0)
+    assert.deepEqual(await valuesOf(cluster, 2, 'tides'), ['high'])
+  })
+})

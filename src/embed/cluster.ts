@@ -2,27 +2,37 @@
  * A cluster inside a program, for tests of what clients do when brokers fail: whole brokers, each with ports of its own for Kafka
  * clients, on disks in memory and with nothing between them that takes time.
  *
- *     startCluster ── kill, restart, partition, heal … ── close
+ *     startCluster ── add, kill, restart, partition, heal … ── close
  */
 
 import { TidelogError } from '../base/errors.ts'
-import { newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
+import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { PartitionStore } from '../engine/api/storage.ts'
 import type { Engine } from '../engine/engine.ts'
+import { admit } from '../engine/joining/admission.ts'
+import { joiningDiskId, saveAdmission } from '../engine/joining/join.ts'
 import { isQuorumComplete } from '../engine/quorum.ts'
 import { sleep } from '../io/clock.ts'
 import { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { setImmediate } from '../platform/real-time.ts'
+import { anyNode } from '../wire/peer-join.ts'
 import { Awake } from './awake.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
-import { type CheckedClusterOptions, type ClusterStartOptions, checkClusterOptions } from './cluster-options.ts'
+import {
+  type AddBrokerOptions,
+  brokersMax,
+  type CheckedClusterOptions,
+  type ClusterStartOptions,
+  checkAddOptions,
+  checkClusterOptions,
+} from './cluster-options.ts'
 import { shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import { ClusterMember } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
-import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
+import { type ClientTls, clientTls } from './tls.ts'
 import { settleUsers } from './users.ts'
 
 /** One broker of a cluster: what `startBroker` gives, but for what would exchange its state or end it. */
@@ -45,25 +55,38 @@ const pollMs = 2
  */
 export async function startCluster(options: ClusterStartOptions = {}): Promise<TestCluster> {
   const checked = checkClusterOptions(options)
-  return withWorkingSockets(() => TestCluster.start(checked, options.onFatal))
+  return withWorkingSockets(() => TestCluster.start(checked, { ...options }))
 }
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
 export class TestCluster implements AsyncDisposable {
-  readonly #members: ReadonlyMap<number, ClusterMember>
+  readonly #members: Map<number, ClusterMember>
+  readonly #options: CheckedClusterOptions
+  /** As the program gave them. */
+  readonly #given: ClusterStartOptions
+  #adding = 0
+  /** As the brokers last knew them. */
+  #voters: readonly number[]
   readonly #links: Links
-  readonly #tls: EmbeddedTls | null
   readonly #awake = new Awake()
   #closing: Promise<void> | null = null
 
-  private constructor(members: ReadonlyMap<number, ClusterMember>, links: Links, tls: EmbeddedTls | null) {
+  private constructor(
+    members: Map<number, ClusterMember>,
+    links: Links,
+    options: CheckedClusterOptions,
+    given: ClusterStartOptions,
+  ) {
     this.#members = members
     this.#links = links
-    this.#tls = tls
+    this.#options = options
+    this.#given = given
+    this.#voters = options.nodeIds
   }
 
   /** @internal */
-  static async start(options: CheckedClusterOptions, onFatal?: (error: Error) => void): Promise<TestCluster> {
+  static async start(options: CheckedClusterOptions, given: ClusterStartOptions): Promise<TestCluster> {
+    const { onFatal } = given
     const { nodeIds, memoryBytesMax } = options
     const links = new Links(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
     const clusterId = randomId(nodeRandom)
@@ -75,7 +98,7 @@ export class TestCluster implements AsyncDisposable {
       await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
       members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal }))
     }
-    const cluster = new TestCluster(members, links, options.tls)
+    const cluster = new TestCluster(members, links, options, given)
     try {
       await cluster.#awake.during(async () => {
         await Promise.all([...members.values()].map(member => member.start()))
@@ -102,7 +125,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** As a broker's: good for all of them, over all their lives. */
   tlsFor(user?: string): ClientTls {
-    return clientTls(this.#tls, user)
+    return clientTls(this.#options.tls, user)
   }
 
   /** What a single broker offers: records, faults, calls. Throws `CLOSED` while it does not serve; after a restart it is another. */
@@ -140,6 +163,45 @@ export class TestCluster implements AsyncDisposable {
       writers.sort((a, b) => (b.at?.leaderEpoch ?? 0) - (a.at?.leaderEpoch ?? 0))
       return writers[0]?.engine.nodeId ?? null
     })
+  }
+
+  /**
+   * Adds a broker, as `tidelog start --join` does, and resolves with its number when it serves clients. It needs a majority, and throws
+   * `TIMED_OUT` after 30 s without one.
+   */
+  async add(options: AddBrokerOptions = {}): Promise<number> {
+    this.#assertOpen()
+    const { settings, racks } = checkAddOptions(this.#given, options)
+    if (this.#members.size + this.#adding >= brokersMax) throw wrongUse(`A cluster has ${brokersMax} brokers at most.`)
+    const disk = new MemoryDisk(this.#options.memoryBytesMax)
+    this.#adding++
+    const { nodeId } = await this.#join(disk).finally(() => this.#adding--)
+    this.#assertOpen()
+    // The certificates are those of the cluster.
+    const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
+    const parts = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
+    const member = new ClusterMember(parts)
+    this.#members.set(nodeId, member)
+    await withWorkingSockets(() => this.#awake.during(() => this.#begin([member])))
+    await this.#until(`all brokers know broker ${nodeId}`, () => {
+      const isKnown = ({ engine }: EmbeddedBroker) => engine.nodes().some(node => node.nodeId === nodeId)
+      const hasItsVote = this.#together.length < this.#members.size || this.#isComplete
+      return (member.broker !== null && this.#serving.every(isKnown) && hasItsVote) || null
+    })
+    return nodeId
+  }
+
+  async #join(disk: MemoryDisk): Promise<NodeIdentity> {
+    const diskId = await joiningDiskId(disk, nodeRandom)
+    const admitted = await this.#until('a majority of the brokers admits another', async () => {
+      const engine = this.#serving[0]?.engine
+      if (engine === undefined) return null
+      const admitter = { node: engine.node, clusterId: engine.identity.clusterId, known: () => [] }
+      const response = await admit(admitter, { diskId, wanted: anyNode, dialBack: async () => null })
+      if (response.is === 'refused') throw new TidelogError('REFUSED', response.why)
+      return response.is === 'admitted' ? response : null
+    })
+    return saveAdmission(disk, nodeRandom, diskId, admitted)
   }
 
   /**
@@ -212,11 +274,17 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 
-  /** Those that run and reach each other, where they are more than half of all; else nobody can go on. */
+  /** Those that run and reach each other, where they have a majority of the votes; else nobody can go on. */
   get #together(): readonly ClusterMember[] {
     const running = [...this.#members.values()].filter(({ isRunning }) => isRunning)
     const sides = running.map(one => running.filter(other => this.#links.areTogether(one.nodeId, other.nodeId)))
-    return sides.find(side => side.length * 2 > this.#members.size) ?? []
+    const [newest] = running
+      .flatMap(({ broker }) => broker?.engine ?? [])
+      .sort((a, b) => b.raft.applied - a.raft.applied)
+    this.#voters = newest?.quorum().voters.map(({ nodeId }) => nodeId) ?? this.#voters
+    const votesOf = (side: readonly ClusterMember[]) =>
+      side.filter(({ nodeId }) => this.#voters.includes(nodeId)).length
+    return sides.find(side => votesOf(side) * 2 > this.#voters.length) ?? []
   }
 
   get #serving(): readonly EmbeddedBroker[] {
