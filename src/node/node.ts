@@ -15,6 +15,7 @@ import type { Peer } from '../chain/messages.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/controller.ts'
 import type { Room } from '../cluster/control/room.ts'
+import { hasLeft } from '../cluster/departures.ts'
 import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
@@ -206,7 +207,9 @@ export class Node implements NodeView {
   }
 
   get others(): readonly NodeId[] {
-    const known = new Set([...this.#start.nodeIds(), ...this.metadata.nodes.keys(), ...this.#peers.connected])
+    // `--peers` may still name a founder that was removed.
+    const expected = this.#start.nodeIds().filter(nodeId => !hasLeft(this.metadata, nodeId))
+    const known = new Set([...expected, ...this.metadata.nodes.keys(), ...this.#peers.connected])
     known.delete(this.peer.nodeId)
     return [...known]
   }

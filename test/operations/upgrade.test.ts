@@ -5,12 +5,13 @@
  *     UPGRADE_FROM=COMMIT node_modules/.bin/node --test test/operations/upgrade.test.ts
  */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Cli } from '../support/cli.ts'
 import { type Machine, Machines } from '../support/machines.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { program } from '../support/tidelog.ts'
+import { program, steadyPort, Tidelog } from '../support/tidelog.ts'
 import { Program } from './program.ts'
 
 /** The last one that knew feature levels up to 6 only, and so no users. */
@@ -46,3 +47,43 @@ for (const commit of commits)
       test.diagnostic(`${await service.stop()} records written and read`)
     })
   })
+
+describe('a cluster of c701309', { skip: isHistoryMissing('c701309') }, () => {
+  it('takes a fourth node once no running node has the old release', async () => {
+    await using source = await tempDir()
+    await using dir = await tempDir()
+    const earlier = { program: programOf('c701309', source.path), under: [process.execPath] }
+    const todays = { program, under: [] }
+    await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
+    for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
+    await cluster.startAll()
+    await new Cli(cluster.address).text(['produce', 'orders', '-v', 'first', '--create'])
+    const peerPort = String(await steadyPort())
+    const addresses = (cluster.node(1).options.flags?.[3] ?? '').split(',').map(entry => entry.slice(2))
+    const joinAt = (nodeId: number) => {
+      const flags = ['--join', addresses[nodeId - 1] as string, '--peer-port', peerPort]
+      return Tidelog.spawn({ dataDir: join(dir.path, 'node-4'), flags, httpPort: 0 })
+    }
+    const mustRefuse = async (nodeId: number, why: RegExp) => {
+      await using refused = joinAt(nodeId)
+      assert.equal((await refused.ended(60_000)).code, 78, refused.stderr)
+      assert.match(refused.stderr, why)
+    }
+
+    await cluster.node(1).restart(todays)
+    await mustRefuse(1, /nodes 2 and 3 run a release that cannot add nodes/)
+    await mustRefuse(3, /node 3 runs a release that cannot add nodes/)
+    await cluster.node(2).restart(todays)
+    // Node 3 is passed over while it is down, and returns upgraded.
+    await cluster.node(3).kill()
+    await cluster.node(1).process.logs(/node 3 is down/)
+    await using fourth = joinAt(1)
+    await fourth.ready()
+    await fourth.logs(/joined as node 4/)
+    cluster.node(3).options = { ...cluster.node(3).options, ...todays }
+    await cluster.node(3).start()
+    const cli = new Cli(fourth.address)
+    await cli.text(['cluster', 'health', '--wait', '1m'])
+    assert.match(await cli.text(['consume', 'orders', '--from-beginning', '-n', '1']), /first/)
+  })
+})

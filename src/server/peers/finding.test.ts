@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { elastic } from '../../cluster/commands.ts'
 import { sleep } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
-import { TestCluster } from './peers.test-kit.ts'
+import { clusterId, diskOf, TestCluster } from './peers.test-kit.ts'
 
 describe('nodes find each other', { timeout: 60_000 }, () => {
   let cluster: TestCluster
@@ -73,5 +74,28 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
     await second.heard('down 1')
     while (!/does not respond/.test(second.peers.status()[0]?.why ?? '')) await sleep(nodeClock, 10)
     assert.deepEqual(second.events, ['up 1', 'down 1'])
+  })
+})
+
+describe('a node that has moved and has old metadata', { timeout: 60_000 }, () => {
+  it('finds a node that it never heard of, through one that both are connected with', async t => {
+    const cluster = await TestCluster.of(1, 2, 3)
+    t.after(() => cluster.close())
+    const start = async (nodeId: number, known: readonly number[]) => {
+      const node = await cluster.listen(nodeId, { newestLevel: elastic })
+      node.peers.follow(
+        cluster.peersOf(nodeId).filter(peer => known.includes(peer.nodeId)),
+        'disk',
+      )
+      node.open({ clusterId, diskId: diskOf(nodeId), incarnation: 1 })
+      return node
+    }
+    await start(1, [2, 3])
+    const newcomer = await start(3, [1, 2])
+    await newcomer.heard('up 1')
+    await cluster.move(2)
+    const returned = await start(2, [1])
+    await Promise.all([returned.heard('up 3'), newcomer.heard('up 2')])
+    assert.deepEqual(returned.events.toSorted(), ['up 1', 'up 3'])
   })
 })

@@ -9,7 +9,8 @@ import { type Address, addressText, isLoopback } from '../../platform/sockets/ad
 import { anyNode, type JoinResponse, readJoinResponse, writeJoinResponse } from '../../wire/peer-join.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
-import type { Greeting } from './greeting.ts'
+import { otherCluster } from './contacts.ts'
+import { factsOf, type Greeting } from './greeting.ts'
 import type { Joiner, Peers } from './network.ts'
 import { refusalText } from './refusal-text.ts'
 import type { PeerStream } from './stream.ts'
@@ -33,14 +34,13 @@ export async function askToJoin(peers: Peers, contact: Address, clock: Clock): P
 /** For a data directory that has an identity and knows no other node: it may be a standalone node's, or another cluster's. */
 export async function askForCluster(peers: Peers, contact: Address): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'ask')
+  if (greeting.is === 'agreed') greeting.stream.destroy()
+  const [self, found] = [peers.facts, factsOf(greeting)]
+  if (found?.clusterId != null && found.clusterId !== self.clusterId)
+    return { is: 'refused', why: otherCluster(found, contact) }
   if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
-  greeting.stream.destroy()
-  const [self, { peer }, where] = [peers.facts, greeting.agreement, addressText(contact)]
-  if (peer.clusterId === null) return { is: 'silent', why: `${where} (--join) has no cluster yet` }
-  if (peer.clusterId !== self.clusterId) {
-    const why = `its data directory belongs to another cluster than node ${peer.nodeId} at ${where}; correct --join, or start with an empty data directory`
-    return { is: 'refused', why }
-  }
+  const { peer } = greeting.agreement
+  if (peer.clusterId === null) return { is: 'silent', why: `${addressText(contact)} (--join) has no cluster yet` }
   const nodes = [{ nodeId: peer.nodeId, ...(peer.address ?? contact) }]
   return { is: 'admitted', clusterId: peer.clusterId, nodeId: self.nodeId, nodes }
 }

@@ -40,6 +40,7 @@ import type { Logger } from '../logging/log.ts'
 import { peersFirst } from '../tls/peers-first.ts'
 import type { SentRope } from './calls.ts'
 import { Complaints } from './complaints.ts'
+import { reachForContacts } from './contacts.ts'
 import { factsOf, type Greeting, greet } from './greeting.ts'
 import { Reach } from './reach.ts'
 import { refusalText } from './refusal-text.ts'
@@ -173,7 +174,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   readonly #sessions = new Map<NodeId, Session>()
   readonly #reaches = new Map<NodeId, Reach>()
   readonly #routes: Routes
-  readonly #contacts: Reach | null
+  readonly #contacts: Reach
   /** What the node behind a session said of itself. */
   readonly #factsOf = new WeakMap<Session, NodeFacts>()
   /** Handshakes that this node has begun. */
@@ -192,9 +193,14 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#timing = { ...defaultTiming, ...parts.timing }
     const { greetingMs, greetingMsMax } = this.#timing
     this.#routes = new Routes(peers, greetingMs, greetingMsMax)
-    const isCutOff = () => this.#sessions.size === 0 && !this.#isClosed
-    this.#contacts =
-      settings.contacts === undefined ? null : new Reach(parts.clock, isCutOff, () => this.#askContacts())
+    this.#contacts = reachForContacts(settings.contacts ?? [], {
+      clock: parts.clock,
+      self: () => this.#facts,
+      isCutOff: () => settings.contacts !== undefined && this.#sessions.size === 0 && !this.#isClosed,
+      ask: contact => this.greetAt(contact, 'ask'),
+      onFound: (peer, contact) => this.#foundAt(peer, contact),
+      onForeign: sentence => this.#refusals.noteForeignContact(sentence),
+    })
     this.#transport = parts.transport ?? plainTransport
     this.#memory = parts.memory ?? frameMemory
     this.#complaints = new Complaints(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
@@ -277,7 +283,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#answerCall = answerCall
     for (const session of [...this.#sessions.values()]) session.close('this node has restarted')
     for (const nodeId of this.#routes.nodeIds) this.#wake(nodeId)
-    this.#contacts?.wake()
+    this.#contacts.wake()
     this.#sweeper ??= this.#sweepLater()
   }
 
@@ -350,7 +356,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#isClosed = true
     this.#sweeper?.cancel()
     for (const reach of this.#reaches.values()) reach.close()
-    this.#contacts?.close()
+    this.#contacts.close()
     for (const session of [...this.#sessions.values()]) session.close('this node is stopping')
     for (const stream of [...this.#strangers, ...this.#dialled]) stream.destroy()
     await Promise.all(this.#servers.map(server => new Promise(resolve => server.close(resolve))))
@@ -374,18 +380,9 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#wake(peer.nodeId)
   }
 
-  /** All known addresses may be out of date. One node is enough: it tells the addresses of the others. */
-  async #askContacts(): Promise<void> {
-    for (const contact of this.#settings.contacts ?? []) {
-      if (this.#isClosed) return
-      const greeting = await this.greetAt(contact, 'ask')
-      if (greeting.is !== 'agreed') continue
-      greeting.stream.destroy()
-      const { peer } = greeting.agreement
-      if (peer.clusterId !== this.#facts.clusterId) continue
-      this.#endIfGivenUp(peer, addressText(contact))
-      if (!hasGivenUp(this.#facts, peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
-    }
+  #foundAt(peer: NodeFacts, contact: Address): void {
+    this.#endIfGivenUp(peer, addressText(contact))
+    if (!hasGivenUp(this.#facts, peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
   }
 
   /** Whoever is asked connects. */
@@ -531,7 +528,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const { why, peer, versions } = greeting
     if (why === 'not ready' || this.#hasMoved(greeting) || this.#facts.nodeId === anyNode) return
     // An address of `--join` may lead back to this node.
-    if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#contacts !== null)
+    if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#settings.contacts)
       return
     const sentence = refusalText({ why, self: this.#facts, peer, where, versions, dialer: 'peer' })
     this.#complaints.say(peer?.nodeId ?? null, why, sentence)
@@ -629,7 +626,7 @@ export class Peers implements Network<PeerMessage>, Calls {
           listener.losePeer(nodeId)
         }
         this.#wake(nodeId)
-        this.#contacts?.wake()
+        this.#contacts.wake()
       },
       onFault: error => log.error({ component: 'peers', err: error }, 'a request of another node failed'),
     })

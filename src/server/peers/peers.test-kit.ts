@@ -24,6 +24,8 @@ export interface TestNodeOptions {
   readonly timing?: Partial<PeerTiming>
   readonly identity?: Partial<PeerIdentity>
   readonly transport?: PeerTransport
+  /** The newest feature level that its program knows. */
+  readonly newestLevel?: number
 }
 
 /** Whatever happens at a node, in order: `up 2`, `down 2`, `leaving from 2`. */
@@ -114,7 +116,10 @@ export class TestCluster {
   }
 
   /** A node that listens and has no cluster yet. */
-  async listen(nodeId: number, { secret = null, timing = {}, transport }: TestNodeOptions = {}): Promise<TestNode> {
+  async listen(
+    nodeId: number,
+    { secret = null, timing = {}, transport, newestLevel = 2 }: TestNodeOptions = {},
+  ): Promise<TestNode> {
     const logged: string[] = []
     const write = (line: Buffer, _encoding: string, done: () => void) => {
       const { level, msg } = JSON.parse(String(line)) as { level: number; msg: string }
@@ -135,7 +140,7 @@ export class TestCluster {
         clock: nodeClock,
         random: nodeRandom,
         log: pino(new Writable({ write })),
-        featureLevels: [1, 2],
+        featureLevels: [1, newestLevel],
         timing,
         memory: this.#memory,
         ...(transport !== undefined && { transport }),

@@ -22,6 +22,7 @@ export class Refusals {
   readonly #msMax: number
   readonly #byNode = new Map<NodeId, Refused>()
   #wasLetIn = false
+  #foreignSinceMs: number | null = null
 
   constructor(clock: Clock, others: () => readonly NodeId[], msMax: number) {
     const { promise, reject } = Promise.withResolvers<never>()
@@ -43,6 +44,13 @@ export class Refusals {
     const isFinal = ({ why, sinceMs, untilMs }: Refused) =>
       untilMs - sinceMs >= this.#msMax && (!this.#wasLetIn || why === 'id in use')
     if (all.length > 0 && all.every(refused => refused !== undefined && isFinal(refused))) this.end(sentence)
+  }
+
+  /** An address of `--join` is another cluster's. That is final only while no node of this one's own has let it in. */
+  noteForeignContact(sentence: string): void {
+    const nowMs = this.#clock.monotonicMs()
+    this.#foreignSinceMs ??= nowMs
+    if (!this.#wasLetIn && this.#others().length > 0 && nowMs - this.#foreignSinceMs >= this.#msMax) this.end(sentence)
   }
 
   /** The word of one node is enough here. */

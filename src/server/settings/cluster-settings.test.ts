@@ -1,5 +1,6 @@
 /** How a node is told its cluster, and what is wrong with it in one line. */
 import assert from 'node:assert/strict'
+import { hostname } from 'node:os'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { registeredAddresses } from './cluster-settings.ts'
@@ -150,5 +151,53 @@ describe('a node by itself', () => {
     assert.deepEqual(read({ flags: { 'peer-port': '9093' } }).warnings, [
       'peer-port has no effect: this node is standalone, and other nodes can join it only with both peer-port and cluster-secret-file',
     ])
+  })
+})
+
+describe('a node without --peers', () => {
+  const secret = 'sixteen bytes or more'
+  const everywhere = { host: '0.0.0.0', 'insecure-listen': 'true' }
+  const clusterOf = (given: Given) => read(given).settings.cluster
+
+  it('takes --join from a flag, a variable or a file', () => {
+    const list = 'localhost:1, [::1]:2'
+    for (const given of [
+      { flags: { join: list } },
+      { environment: { TIDELOG_JOIN: list } },
+      { file: `join=${list}\r\n` },
+    ]) {
+      assert.deepEqual(clusterOf(given)?.join, [
+        { host: 'localhost', port: 1 },
+        { host: '::1', port: 2 },
+      ])
+    }
+  })
+
+  it('tells other nodes the most specific address that it is given', () => {
+    const addressOf = (more: Texts) =>
+      clusterOf({ flags: { join: 'a:9093', ...everywhere, ...more } })?.nodes[0]?.address
+    assert.deepEqual(addressOf({}), { host: hostname(), port: 9093 })
+    assert.deepEqual(addressOf({ advertise: 'd:1', 'peer-port': '7' }), { host: 'd', port: 7 })
+    assert.deepEqual(addressOf({ advertise: 'd:1', 'peer-host': '10.0.0.4' }), { host: '10.0.0.4', port: 9093 })
+    assert.deepEqual(addressOf({ 'peer-port': '7', 'peer-advertise': 'nat:8' }), { host: 'nat', port: 8 })
+  })
+
+  it('opens an inter-node port only with both --peer-port and a secret', () => {
+    const [port, file] = [{ 'peer-port': '7' }, { 'cluster-secret-file': 'secret' }]
+    const ports = [port, file, { ...port, ...file }].map(flags => clusterOf({ flags, secret })?.listen.port)
+    assert.deepEqual(ports, [undefined, undefined, 7])
+  })
+
+  it('is refused where it could not join', () => {
+    const cases: readonly (readonly [Texts, RegExp])[] = [
+      [{ join: '1@a:9093' }, /must have the form HOST:PORT/],
+      [{ join: 'localhost' }, /must have the form HOST:PORT/],
+      [{ join: '0.0.0.0:9093' }, /cannot be connected to/],
+      [{ join: 'a:9093' }, /reachable only from this machine/],
+      [{ join: 'localhost:1', port: '9093' }, /choose another --peer-port/],
+      [{ join: 'localhost:1', peers: '1@localhost:2', 'node-id': '1' }, /--peers founds a cluster, and --join joins/],
+      [{ join: 'localhost:1', 'peer-advertise': '0.0.0.0:1' }, /no address that other nodes can connect to/],
+    ]
+    for (const [flags, why] of cases) assertWrong(flags, why)
   })
 })

@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { disk, id, node, TestCluster } from './cluster.test-kit.ts'
+import { elastic } from './commands.ts'
+import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+
+function clusterOfTwo() {
+  const cluster = new TestCluster().withNodes('', '')
+  cluster.apply({ do: 'setFeatureLevel', level: elastic })
+  const take = (diskNumber: number, wanted = -1, known: readonly number[] = []) =>
+    cluster.apply({
+      do: 'takeNodeId',
+      diskId: disk(diskNumber),
+      wanted: node(wanted),
+      known: known.map(nodeId => ({ nodeId: node(nodeId), host: `founder-${nodeId}`, port: 9093 })),
+    })
+  return { cluster, metadata: cluster.metadata, take }
+}
+
+describe('node ids', () => {
+  it('are given once for each disk, above those of founders that have never registered', () => {
+    const { metadata, take } = clusterOfTwo()
+    assert.deepEqual([take(1, -1, [1, 2, 7]), take(2), take(1), take(2)], [8, 9, 8, 9])
+    assert.deepEqual(decodeMetadata(encodeMetadata(metadata)).peers, metadata.peers)
+  })
+
+  it('of removed nodes are given again only on request', () => {
+    const { cluster, take } = clusterOfTwo()
+    assert.throws(() => take(1, 2), /node 2 is up/)
+    for (const state of ['draining', 'removed']) cluster.apply({ do: 'setNodeState', nodeId: node(2), state })
+    assert.deepEqual([take(1), take(2, 2)], [3, 2])
+    assert.throws(() => take(0xd2), /given up this data directory/)
+  })
+})
+
+describe('an inter-node address', () => {
+  it('is set by the registered process only, and forgotten in a new life', () => {
+    const { cluster, metadata, take } = clusterOfTwo()
+    const hosts = () => [1, 2].map(nodeId => metadata.peers.get(node(nodeId))?.host)
+    const move = { do: 'setPeerAddress', nodeId: node(1), incarnation: 1, host: 'moved', port: 9093 } as const
+    cluster.apply(move)
+    take(1, -1, [1, 2])
+    cluster.start(1)
+    assert.equal(metadata.apply({ ...move, host: 'former' }, id(1)).ok, false)
+    assert.deepEqual(hosts(), ['moved', 'founder-2'])
+    cluster.apply({ do: 'beginLife', from: 0, era: 1, skippedIds: 0, leaderEpoch: 0 })
+    assert.deepEqual(hosts(), ['', ''])
+  })
+})

@@ -1,0 +1,38 @@
+/**
+ * The addresses of `--join` at later starts. They are asked while no node is connected, as all known addresses may be out of date.
+ * One node is enough: it tells the addresses of the others.
+ */
+import type { Clock } from '../../io/clock.ts'
+import { type Address, addressText } from '../../platform/sockets/address.ts'
+import type { NodeFacts } from '../../wire/peer-handshake.ts'
+import { factsOf, type Greeting } from './greeting.ts'
+import { Reach } from './reach.ts'
+
+export interface ContactParts {
+  readonly clock: Clock
+  readonly self: () => NodeFacts
+  readonly isCutOff: () => boolean
+  readonly ask: (contact: Address) => Promise<Greeting>
+  /** A node of this cluster has proved itself there. */
+  readonly onFound: (peer: NodeFacts, contact: Address) => void
+  /** At each attempt that finds another cluster there. */
+  readonly onForeign: (sentence: string) => void
+}
+
+export function reachForContacts(contacts: readonly Address[], parts: ContactParts): Reach {
+  return new Reach(parts.clock, parts.isCutOff, async () => {
+    for (const contact of contacts) {
+      if (!parts.isCutOff()) return
+      const greeting = await parts.ask(contact)
+      if (greeting.is === 'agreed') greeting.stream.destroy()
+      const peer = factsOf(greeting)
+      if (peer?.clusterId == null) continue
+      if (peer.clusterId !== parts.self().clusterId) parts.onForeign(otherCluster(peer, contact))
+      else if (greeting.is === 'agreed') parts.onFound(peer, contact)
+    }
+  })
+}
+
+export function otherCluster({ nodeId }: NodeFacts, contact: Address): string {
+  return `this data directory belongs to another cluster than node ${nodeId} at ${addressText(contact)}; correct --join, or start with an empty data directory`
+}
