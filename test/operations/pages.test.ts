@@ -43,6 +43,11 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
   ],
   [
     'docs/cluster.md',
+    'tidelog start --join ',
+    'takes another machine; test/clients/joining.test.ts joins by these options',
+  ],
+  [
+    'docs/cluster.md',
     'tidelog cluster recover ',
     'takes a cluster that has lost disks; test/clients/recover.test.ts has one',
   ],
