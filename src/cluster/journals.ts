@@ -57,8 +57,8 @@ export class Journals {
   }
 
   /** Undefined where the segment is gone, or needs nothing of the journal any more. */
-  segment(id: number, segment: SegmentId): Segment | undefined {
-    return this.#uses.get(id)?.segments.get(segment)?.segment
+  segment(id: number, segment: SegmentId): JournalSegment | undefined {
+    return this.#uses.get(id)?.segments.get(segment)
   }
 
   isUsed(id: number): boolean {

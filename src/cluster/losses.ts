@@ -9,6 +9,7 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   archivedBytes,
   archivedEnd,
+  isStored,
   leaderEpochsOfLife,
   type Partition,
   type PartitionKey,
@@ -115,7 +116,8 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
     isLost(segment, context) ? whatIsLeft(segment, byId.get(segment.id), context.takeId) : [segment],
   )
   const open = unsealed(partition)
-  const remnant = open === null ? undefined : byId.get(open.id)
+  // The takeover of its journal ends a stored segment.
+  const remnant = open === null || isStored(open) ? undefined : byId.get(open.id)
   const sealed = { ...partition, chain }
   return open === null || remnant === undefined ? sealed : endOpenSegment(sealed, open, remnant, context.nowMs)
 }

@@ -5,7 +5,16 @@
  * Health, the ISR and the metrics are all derived from this. Acknowledgements are not: they go by the open segment alone.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { archivedEnd, type Partition, type Replica, type SealReason, type Segment, unsealed } from '../chain/segment.ts'
+import {
+  archivedEnd,
+  isStored,
+  type Partition,
+  type Replica,
+  type SealReason,
+  type Segment,
+  unsealed,
+  wantedOfOpen,
+} from '../chain/segment.ts'
 import { moveOf } from './assignment.ts'
 import { isLost, type RegisteredNode } from './chain-changes.ts'
 import { storageNodeIds } from './eligibility.ts'
@@ -167,10 +176,11 @@ class Tally {
 
   result(): Redundancy {
     const open = unsealed(this.#record)
-    if (open !== null && !open.replicas.some(replica => this.#exists(replica))) this.#noteUnreadable(open)
+    if (open !== null && !isStored(open) && !open.replicas.some(replica => this.#exists(replica)))
+      this.#noteUnreadable(open)
     const last = this.#record.chain.at(-1)
     const acknowledging = (last?.replicas ?? []).filter(replica => this.#counts(replica)).map(({ nodeId }) => nodeId)
-    const whole = wholeHistory(this.#record.config.replicas, acknowledging)
+    const whole = wholeHistory(wantedOfOpen(this.#record.config).replicas, acknowledging)
     const isWhole = this.#fewest === Number.POSITIVE_INFINITY && this.#arriving.size + this.#unreadable.length === 0
     if (isWhole) return { ...whole, untilMs: this.#untilMs }
     return {

@@ -2,7 +2,7 @@
  * The sealed segments of a partition, grouped by the disks that hold them. When a node fails, the replicas of all partitions are counted
  * anew while clients wait; by groups that does not take longer for long chains.
  */
-import { isArchived, isGivenUp, type Partition, type Replica, type Segment } from '../chain/segment.ts'
+import { isArchived, isGivenUp, isStored, type Partition, type Replica, type Segment } from '../chain/segment.ts'
 
 export interface SegmentGroup {
   /** Stands for all of them. */
@@ -27,7 +27,7 @@ const chainMin = 4
 const known = new WeakMap<Partition, SegmentGroups | null>()
 
 export const needsReplicas = (segment: Segment): boolean =>
-  segment.state === 'sealed' && !isArchived(segment) && !isGivenUp(segment)
+  segment.state === 'sealed' && !isArchived(segment) && !isGivenUp(segment) && !isStored(segment)
 
 /** Of the segments that need replicas. Null where grouping does not pay. */
 export function groupsOf(record: Partition): SegmentGroups | null {

@@ -499,6 +499,21 @@ const otherConfigs = [
     doc: 'Memory for in-flight requests, across all connections. Another half of this amount is used for fetch responses that consumers have not read yet.',
   },
   {
+    name: 'tidelog.store.ack.ms',
+    type: 'int',
+    default: '250',
+    min: 1,
+    max: 2000,
+    doc: 'The time between two puts of records of topics with tidelog.flush=`store`, unless 8 MiB gather sooner. A lower value acknowledges sooner, and costs more requests.',
+  },
+  {
+    name: 'tidelog.store.cache.bytes',
+    type: 'long',
+    default: '8589934592',
+    min: 0,
+    doc: 'The disk space for records of topics with tidelog.flush=`store`, above which uploaded segments are deleted from the disk.',
+  },
+  {
     name: 'tidelog.store.metadata.ms',
     type: 'long',
     default: '10000',
@@ -533,6 +548,14 @@ const otherConfigs = [
     default: '90',
     min: 0,
     doc: 'The number of days in which every object in the object store is read and verified once; 0 disables this.',
+  },
+  {
+    name: 'tidelog.store.shared.bytes',
+    type: 'int',
+    default: '134217728',
+    min: 1048576,
+    max: 536870912,
+    doc: 'The size at which a node gathers its journal in the object store into a shared object. It needs up to twice as much memory for that, and up to 66 times as much disk space.',
   },
   {
     name: 'tidelog.store.sweep.age.ms',

@@ -13,8 +13,8 @@ import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.
 import type { CompactionSettings, ScrubSettings } from './compaction-settings.ts'
 import { kafkaOnlyBrokerConfigs } from './kafka-only-broker-configs.ts'
 import { nearestName } from './nearest-name.ts'
-import { tieringConflict } from './tiering-rules.ts'
-import type { ArchiveSettings } from './tiering-settings.ts'
+import { notStoredText, tieringConflict } from './tiering-rules.ts'
+import { type ArchiveSettings, archiveSettings } from './tiering-settings.ts'
 import {
   type ConfigDefinition,
   type Synonym,
@@ -181,6 +181,8 @@ export function checkTopicConfigs(
     if (value === null) return { error: `The config ${name} has no value.` }
     const error = checkValue(definition, value, hasStore)
     if (error !== null) return { error }
+    if (name === 'tidelog.flush' && value.trim() === 'store' && !hasStore)
+      return { error: notStoredText('this broker has no object store; start it with --store') }
     configs.set(name, value.trim())
   }
   return { error: null, configs }
@@ -192,7 +194,9 @@ export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string,
     BigInt(overrides.get(name) ?? broker.topicDefaults.get(name)!.value),
   ) as [bigint, bigint]
   if (min > max) return `min.compaction.lag.ms (${min}) is more than max.compaction.lag.ms (${max}).`
-  return tieringConflict(topicSettings(broker, overrides))
+  const settings = topicSettings(broker, overrides)
+  if (settings.compacts && overrides.get('tidelog.flush') === 'store') return notStoredText('the topic is compacted')
+  return tieringConflict(settings)
 }
 
 /**
@@ -237,7 +241,9 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     flush:
       text('tidelog.flush') === 'relaxed' && number('flush.messages') > 1 && number('flush.ms') > 0
         ? 'relaxed'
-        : 'sync',
+        : text('tidelog.flush') === 'store'
+          ? 'store'
+          : 'sync',
     isTiered: text('remote.storage.enable').toLowerCase() === 'true',
     isCopyingOff: text('remote.log.copy.disable').toLowerCase() === 'true',
     localRetentionMs: number('local.retention.ms'),
@@ -400,6 +406,11 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         blockCacheBytes: number('tidelog.block.cache.bytes'),
         objectBytes: number('tidelog.store.object.bytes'),
         rollMs: number('tidelog.store.roll.ms'),
+        ackMs: number('tidelog.store.ack.ms'),
+        journalObjectBytes: archiveSettings.journalObjectBytes,
+        sharedBytes: number('tidelog.store.shared.bytes'),
+        sharedMs: archiveSettings.sharedMs,
+        cacheBytes: number('tidelog.store.cache.bytes'),
         metadataMs: number('tidelog.store.metadata.ms'),
         sweepAgeMs: number('tidelog.store.sweep.age.ms'),
         scrubMs: (number('tidelog.store.scrub.days') || Number.POSITIVE_INFINITY) * dayMs,

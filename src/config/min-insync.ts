@@ -14,7 +14,7 @@ import type { TopicSettings } from './topic-settings.ts'
 
 export const minInsyncConfig = 'min.insync.replicas'
 
-type Setting = Pick<TopicSettings, 'minInsyncReplicas' | 'isMinInsyncSet'>
+type Setting = Pick<TopicSettings, 'minInsyncReplicas' | 'isMinInsyncSet'> & Partial<Pick<TopicSettings, 'flush'>>
 
 /** `nodes`: in the cluster, up or not. One that was restored onto fewer nodes than a topic has replicas could else open no segment. */
 export function defaultMinInsync(replicas: number, nodes: number): number {
@@ -37,7 +37,8 @@ export function replicationFor(
 ): ReplicationConfig {
   const own = replicationOf(replicas, topic.configs)
   // The broker's default counts too: recovery must know that a replica may have acknowledged more than it synced.
-  const replication: ReplicationConfig = topic.settings.flush === 'relaxed' ? { ...own, flush: 'relaxed' } : own
+  const { flush } = topic.settings
+  const replication: ReplicationConfig = flush === 'sync' ? own : { ...own, flush }
   if (isStandalone) return { ...replication, minInsync: 1 }
   if (topic.configs.has(minInsyncConfig)) return replication
   const minInsync = Math.min(minInsyncOf(topic.settings, replicas, nodes), defaultMinInsync(replicas, nodes))
@@ -74,6 +75,7 @@ export function unmetMinInsync(
   replicas: { readonly wanted: number; readonly open: number },
   nodes: Members,
 ): number | null {
+  if (setting.flush === 'store') return null
   const least = minInsyncOf(setting, replicas.wanted, nodes.all)
   if (replicas.open >= least) return null
   return setting.isMinInsyncSet || nodes.live() < least ? least : null

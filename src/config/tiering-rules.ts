@@ -1,4 +1,5 @@
 /** Which configs of a topic fit together with `remote.storage.enable`, as Kafka has it. */
+import { isInternalTopic } from './topic-names.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
 /** -2: as `retention.*` says. */
@@ -27,4 +28,12 @@ function localConflict(name: string, total: number, local: number, isCopyingOff:
   if (isCopyingOff && Math.max(local, -1) !== Math.max(total, -1))
     return `With remote.log.copy.disable=true, no records are deleted from local disk alone: local.${name} must be ${name} (${total}), or -2.`
   return null
+}
+
+export const notStoredText = (why: string): string => `tidelog.flush cannot be store: ${why}.`
+
+/** Stored segments are not compacted, so a compacted topic is replicated where `store` is the brokers' default. Internal topics are rewritten instead. */
+export function withFlushOfTopic(settings: TopicSettings, name: string): TopicSettings {
+  const isExcepted = settings.flush === 'store' && settings.compacts && !isInternalTopic(name)
+  return isExcepted ? { ...settings, flush: 'sync' } : settings
 }

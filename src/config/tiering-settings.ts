@@ -18,6 +18,14 @@ export interface ArchiveSettings {
   readonly sweepAgeMs: number
   /** In which all of it is read and checked once; infinite for never. */
   readonly scrubMs: number
+  /** Of stored topics: a journal object is put so long after the one before, or at once when it has so many bytes. */
+  readonly ackMs: number
+  readonly journalObjectBytes: number
+  /** The journal is gathered into a shared object at this size or age. */
+  readonly sharedBytes: number
+  readonly sharedMs: number
+  /** Beyond this, cache copies of uploaded stored segments are deleted. */
+  readonly cacheBytes: number
 }
 
 export const archiveSettings: ArchiveSettings = {
@@ -31,4 +39,9 @@ export const archiveSettings: ArchiveSettings = {
   metadataMs: 10_000,
   sweepAgeMs: 86_400_000,
   scrubMs: 90 * 86_400_000,
+  ackMs: 250,
+  journalObjectBytes: 8 << 20,
+  sharedBytes: 128 << 20,
+  sharedMs: 60_000,
+  cacheBytes: 8 * 2 ** 30,
 }

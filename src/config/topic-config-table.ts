@@ -337,9 +337,9 @@ export const topicConfigTable = [
     name: 'tidelog.flush',
     type: 'string',
     default: 'sync',
-    oneOf: ['sync', 'relaxed'],
+    oneOf: ['sync', 'relaxed', 'store'],
     synonyms: [same('tidelog.flush', 'sync')],
-    doc: '`sync` acknowledges a write after its fsync. `relaxed` acknowledges it before the fsync, so a power loss can lose acknowledged records.',
+    doc: '`sync` acknowledges a write after its fsync. `relaxed` acknowledges it before the fsync, so a power loss can lose acknowledged records. `store` acknowledges it when the object store has it, and keeps no replicas; it needs --store.',
   },
   {
     name: 'tidelog.segment.records',

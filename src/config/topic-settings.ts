@@ -40,8 +40,8 @@ export interface TopicSettings {
   /** `unclean.leader.election.enable` */
   readonly allowsUncleanElection: boolean
   readonly fileDeleteDelayMs: number
-  /** `tidelog.flush`: `relaxed` acknowledges when a group is written, before its sync. */
-  readonly flush: 'sync' | 'relaxed'
+  /** `tidelog.flush`: `relaxed` acknowledges when a group is written, before its sync; `store` when the object store has it. */
+  readonly flush: 'sync' | 'relaxed' | 'store'
   /** `remote.storage.enable`: sealed segments go to the object store. */
   readonly isTiered: boolean
   /** `remote.log.copy.disable`: what is in the store is read, and nothing is added. */

@@ -28,6 +28,7 @@ import { nodeSettings } from '../node/settings.ts'
 import { StoredCopies } from '../node/stored-copies.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
+import { within } from './api/deadline.ts'
 import { proposeAtLevel } from './api/propose-at-level.ts'
 import { SecurityStore } from './api/security-store.ts'
 import type { Sweeping } from './api/services.ts'
@@ -49,6 +50,7 @@ import type {
 import { withDynamicConfigs } from './dynamic-settings.ts'
 import { skewTexts } from './health/clock-skew.ts'
 import { ClusterNews } from './health/cluster-health.ts'
+import { ShareNews } from './health/share-news.ts'
 import { OpenTopics, reportUnknown } from './open-topics.ts'
 import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
@@ -64,6 +66,7 @@ import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
 
 const producerIdBlock = 1000
+const takeoverMsMax = 5000
 
 export class Engine implements Storage, AsyncDisposable {
   readonly nodeId: NodeId
@@ -107,6 +110,7 @@ export class Engine implements Storage, AsyncDisposable {
       census: this.health.census,
       others: () => this.#others,
       archive: this.archive,
+      diskless: this.diskless,
       fail: error => this.#fail(error),
     }),
   })
@@ -180,6 +184,7 @@ export class Engine implements Storage, AsyncDisposable {
       topics: this.#topics,
       propose: command => this.#proposeAtLevel(command),
       onChange: listener => this.onChange(listener),
+      whyNotStored: () => this.whyNotStored(),
       isClosing: () => this.#closing !== null,
     })
     this.#registered.promise.catch(() => {})
@@ -243,6 +248,7 @@ export class Engine implements Storage, AsyncDisposable {
     try {
       engine.begin([])
       await Promise.race([engine.whenRegistered.then(() => engine.#whenServing()), engine.#failure.promise])
+      await engine.#whenTakenOver()
       return engine
     } catch (error) {
       await engine.close().catch(() => {})
@@ -268,8 +274,15 @@ export class Engine implements Storage, AsyncDisposable {
     await this.#disk?.settled()
     const partitions = this.#topics.all().flatMap(topic => topic.partitions)
     for (const one of partitions) {
-      if (!one.isReady && (this.node.isAlone || one.leader === this.nodeId)) await one.whenReady()
+      if (!one.isReady && !one.isStored && (this.node.isAlone || one.leader === this.nodeId)) await one.whenReady()
     }
+  }
+
+  /** Stored partitions have no leader until their journal is taken over. A store that is away holds up the other topics no longer than this. */
+  async #whenTakenOver(): Promise<void> {
+    const waiting = this.#topics.all().flatMap(topic => topic.partitions.filter(one => !one.isReady))
+    if (waiting.length > 0)
+      await within(this.#io.clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))
   }
 
   /** Rejects where the cluster refuses this boot for good. */
@@ -308,6 +321,8 @@ export class Engine implements Storage, AsyncDisposable {
       fail: error => this.#fail(error),
     })
     this.#raft = raft
+    const isJoining = identity.isGuest && identity.confirmed === 0
+    const share = isJoining ? new ShareNews(event => this.#hooks.onEvent?.(event)) : null
     this.#node = new Node(
       {
         clock,
@@ -315,6 +330,7 @@ export class Engine implements Storage, AsyncDisposable {
         random,
         network,
         store: this.#disk,
+        trafficOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.traffic,
         hooks: {
           onRegistered: () => this.#onRegistered(),
           onTopics: changed => this.#follow(changed),
@@ -324,6 +340,7 @@ export class Engine implements Storage, AsyncDisposable {
           onApplied: () => {
             if (this.#topics.hasNewDefaults) this.#follow(null)
             this.onApplied()
+            this.diskless?.changed()
             this.#news.update(this.node)
           },
           onLeader: () => {
@@ -331,6 +348,7 @@ export class Engine implements Storage, AsyncDisposable {
             this.#news.update(this.node)
             this.#tellListeners()
           },
+          onBalance: status => share?.update(this.node, status),
           onMembership: () => this.#tellListeners(),
           onRenamed: () => this.onRenamed(),
           onHalt: (sentence, cause) => this.#halt(sentence, cause),
@@ -363,6 +381,14 @@ export class Engine implements Storage, AsyncDisposable {
   /** Null without an object store. */
   get archive(): Services['archive'] {
     return this.#services.archive
+  }
+
+  get diskless(): Services['diskless'] {
+    return this.#services.diskless
+  }
+
+  whyNotStored(): Promise<string | null> {
+    return this.#services.whyNotStored()
   }
 
   get compactor(): Services['compactor'] {
@@ -541,7 +567,7 @@ export class Engine implements Storage, AsyncDisposable {
   /** Saves the metadata, so that the journal no longer needs the entries of its Raft log. */
   async saveMetadata(): Promise<void> {
     if (this.#node === null || this.#raft === null) return
-    this.#node.saveSnapshot()
+    await this.#node.saveSnapshotInSteps()
     await this.#raft.whenSaved()
   }
 

@@ -4,9 +4,10 @@
  * so that nodes with different broker configs do not undo each other's work. It applies the brokers' unclean.leader.election.enable and
  * tidelog.flush in the same way.
  */
+import type { ReplicationConfig } from '../chain/segment.ts'
 import type { Topic } from '../cluster/metadata.ts'
 import { type ClusterSize, clusterSizeOf, replicationFor } from '../config/min-insync.ts'
-import type { Clock } from '../io/clock.ts'
+import { type Clock, sleep } from '../io/clock.ts'
 import type { Node } from '../node/node.ts'
 import { Debounce } from './api/debounce.ts'
 import { isUndecided } from './api/faults.ts'
@@ -17,6 +18,7 @@ export interface ReplicationKeeperParts {
   readonly clock: Clock
   readonly node: () => Node
   readonly storage: Pick<Storage, 'onChange' | 'topicById'>
+  readonly whyNotStored: () => Promise<string | null>
   readonly fail: (error: unknown) => void
 }
 
@@ -24,6 +26,8 @@ export interface ReplicationKeeperParts {
 const pauseMs = 200
 /** Proposals under way at a time. */
 const proposalsMax = 256
+
+const unfitPauseMs = 2000
 
 const keptFields = ['minInsync', 'uncleanSeal', 'flush'] as const
 
@@ -64,7 +68,7 @@ export class ReplicationKeeper {
     for (const topic of node.metadata.topics.values()) {
       const wanted = this.#wantedOf(topic, cluster)
       if (wanted === null || keptFields.every(field => wanted[field] === topic.replication[field])) continue
-      const proposal = proposeConfigs(node, topic, wanted).catch(error => {
+      const proposal = this.#propose(topic, wanted).catch(error => {
         if (!isUndecided(error) && !node.isOver) this.#parts.fail(error)
       })
       if (proposals.push(proposal) === proposalsMax) break
@@ -75,6 +79,13 @@ export class ReplicationKeeper {
       this.#isWorking = false
       this.#lookSoon()
     })
+  }
+
+  /** A topic stays as it is where the brokers' default is `store` and the cluster cannot have stored topics. */
+  async #propose(topic: Topic, wanted: ReplicationConfig): Promise<void> {
+    const becomesStored = wanted.flush === 'store' && topic.replication.flush !== 'store'
+    if (becomesStored && (await this.#parts.whyNotStored()) !== null) await sleep(this.#parts.clock, unfitPauseMs)
+    else await proposeConfigs(this.#parts.node(), topic, wanted)
   }
 
   #wantedOf({ id, replication }: Topic, cluster: ClusterSize) {

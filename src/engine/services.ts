@@ -2,11 +2,13 @@
  * The engine's background services: tiered storage, compaction, repair, backups, retention, health and min.insync.replicas. They are made
  * before the node, started when it may serve, and stopped in two steps around the last snapshot of the metadata.
  */
+
 import { Backups } from '../backup/backups.ts'
 import type { KeepingDisk } from '../backup/keeping-disk.ts'
 import type { NodeId } from '../base/ids.ts'
-import type { Command } from '../cluster/commands.ts'
+import { type Command, diskless } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
+import type { Journal } from '../cluster/journals.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { archiveSettings } from '../config/tiering-settings.ts'
 import { turnsOf } from '../log/background-pace.ts'
@@ -14,8 +16,10 @@ import type { LogStore } from '../log/log-store.ts'
 import type { Node } from '../node/node.ts'
 import type { StoredCopies } from '../node/stored-copies.ts'
 import type { BrokerEvent } from './api/events.ts'
+import { outdatedNodes } from './api/propose-at-level.ts'
 import type { OtherCopies } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
+import { Diskless } from './diskless/diskless.ts'
 import { ClusterHealth, type ClusterHealthParts } from './health/cluster-health.ts'
 import { Integrity } from './integrity/integrity.ts'
 import type { OpenTopics } from './open-topics.ts'
@@ -46,6 +50,8 @@ export interface ServicesParts {
 export class Services {
   /** Null without an object store. */
   readonly archive: Archive | null
+  /** Null without an object store. */
+  readonly diskless: Diskless | null
   readonly compactor: Compactor
   readonly integrity: Integrity
   readonly backups: Backups
@@ -61,6 +67,8 @@ export class Services {
     const shared = { store, copies, node, others, compute, propose, onEvent, fail }
     this.#parts = parts
     this.archive = openArchive(parts)
+    this.diskless = this.archive && openDiskless(this.archive, fail)
+    copies.cacheWatcher = this.diskless
     this.compactor = new Compactor({ ...shared, settings: settings.compaction, topics: () => topics.sorted() })
     this.integrity = new Integrity({
       ...shared,
@@ -74,16 +82,24 @@ export class Services {
     })
     this.retention = new RetentionTicks({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
     this.health = new ClusterHealth({ clock, node, storage, others, onEvent })
-    this.#replication = new ReplicationKeeper({ clock, node, storage, fail })
+    this.#replication = new ReplicationKeeper({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 
   /** Starts all but retention, which runs from the node's start. Tiered storage waits for `whenServing`, so that clients come first. */
   start(whenServing: () => Promise<void>): void {
     this.archive?.start(whenServing(), this.#parts.io.storeTried).catch(this.#parts.fail)
+    this.diskless?.start()
     this.compactor.start()
     this.integrity.start()
     this.health.start()
     this.#replication.start()
+  }
+
+  /** Why no topic can have `tidelog.flush=store`; null where one can. */
+  async whyNotStored(): Promise<string | null> {
+    if (this.diskless === null) return 'this broker has no object store; start it with --store'
+    const outdated = outdatedNodes(this.#parts.node().metadata, diskless)
+    return outdated.length > 0 ? `upgrade these nodes first: ${outdated.join(', ')}` : this.diskless.whyUnfit()
   }
 
   /** The first step of a stop, while the node still leads: after a clean run the object store gets the newest metadata. */
@@ -91,13 +107,25 @@ export class Services {
     this.retention.stop()
     this.health.stop()
     this.#replication.stop()
-    await Promise.all([this.archive?.close(isClean), this.backups.close()])
+    if (isClean && this.diskless?.isWaiting === true) await this.diskless.drain()
+    await Promise.all([this.archive?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
   }
 
   /** The second step, together with the node's stop: that ends the proposals which these wait for. */
   async stopWithNode(): Promise<void> {
     await Promise.all([this.compactor.close(), this.integrity.close()])
   }
+}
+
+function openDiskless(archive: Archive, fail: (error: unknown) => void): Diskless {
+  const { parts, copies, reader } = archive
+  const storeOf = ({ store }: Pick<Journal, 'store'>) => (store === '' ? parts.storeFor('journal') : null)
+  const opened = new Diskless(
+    { ...parts, storeOf, fail },
+    { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
+  )
+  archive.otherWarning = () => opened.warning
+  return opened
 }
 
 function openArchive(parts: ServicesParts): Archive | null {

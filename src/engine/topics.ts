@@ -1,4 +1,5 @@
 /** Topic administration: each change is a command to the metadata, and its outcome is reported in Kafka's terms. */
+
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { ReplicationConfig } from '../chain/segment.ts'
 import { untiering } from '../cluster/commands.ts'
@@ -7,9 +8,10 @@ import { randomId } from '../cluster/identity.ts'
 import type { Topic } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { clusterSizeOf, replicationFor } from '../config/min-insync.ts'
+import { notStoredText, withFlushOfTopic } from '../config/tiering-rules.ts'
 import type { Random } from '../io/random.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
-import { type Proposer, raiseLevel } from './api/propose-at-level.ts'
+import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
 import type {
   Assignments,
   ChangeOutcome,
@@ -26,6 +28,7 @@ export interface TopicAdminParts extends ReplicaMovesParts {
   readonly random: Random
   readonly topics: OpenTopics
   readonly isClosing: () => boolean
+  readonly whyNotStored: () => Promise<string | null>
 }
 
 export class TopicAdmin {
@@ -39,7 +42,9 @@ export class TopicAdmin {
     if (this.#parts.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
     const topicId = randomId(this.#parts.random)
     const { partitions, assignments = [] } = spec
-    const replication = this.#replication(spec.replicationFactor, spec.configs)
+    const replication = this.#replication(spec.replicationFactor, spec)
+    const unfit = replication.flush === 'store' ? await this.#parts.whyNotStored() : null
+    if (unfit !== null) return { error: 'INVALID_CONFIG', message: notStoredText(unfit) }
     const outcome = await this.#parts.propose({
       do: 'createTopic',
       topicId,
@@ -83,7 +88,9 @@ export class TopicAdmin {
     if (this.#parts.isClosing()) return 'KAFKA_STORAGE_ERROR'
     const record = this.#parts.topics.recordOf(id)
     if (record === undefined) return 'UNKNOWN_TOPIC_ID'
-    const replication = this.#replication(record.replication.replicas, configs)
+    const replication = this.#replication(record.replication.replicas, { ...record, configs })
+    const becomesStored = replication.flush === 'store' && record.replication.flush !== 'store'
+    if (becomesStored && (await this.#parts.whyNotStored()) !== null) return 'INVALID_CONFIG'
     const outcome = await proposeConfigs(this.#parts.node(), { id, version, configs }, replication)
     if (outcome.ok) return 'NONE'
     return outcome.error === 'STALE' ? 'STALE' : outcome.error === 'UNKNOWN' ? 'UNKNOWN_TOPIC_ID' : kafkaError(outcome)
@@ -107,7 +114,7 @@ export class TopicAdmin {
     for (;;) {
       const record = this.#parts.topics.recordOf(id)
       if (record === undefined) return topicIsGone
-      const outcome = await proposeConfigs(this.#parts.node(), record, this.#replication(factor, record.configs))
+      const outcome = await proposeConfigs(this.#parts.node(), record, this.#replication(factor, record))
       if (outcome.ok) return { error: 'NONE', message: null }
       if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }
     }
@@ -117,9 +124,10 @@ export class TopicAdmin {
     return Promise.all(elections.map(election => electLeader(this.#parts, id, election)))
   }
 
-  #replication(replicas: number, configs: ReadonlyMap<string, string>) {
+  #replication(replicas: number, { name, configs }: Pick<Topic, 'name' | 'configs'>) {
     const { topics, node } = this.#parts
-    return replicationFor({ configs, settings: topics.settingsOf(configs) }, replicas, clusterSizeOf(node()))
+    const settings = withFlushOfTopic(topics.settingsOf(configs), name)
+    return replicationFor({ configs, settings }, replicas, clusterSizeOf(node()))
   }
 
   get #view(): PlacementView {
@@ -137,7 +145,7 @@ export async function proposeConfigs(
   { id, version, configs }: Pick<Topic, 'id' | 'version' | 'configs'>,
   replication: ReplicationConfig,
 ): Promise<Outcome> {
-  return node.propose({ do: 'configureTopic', topicId: id, version, configs: listOf(configs), replication })
+  return proposeAtLevel(node, { do: 'configureTopic', topicId: id, version, configs: listOf(configs), replication })
 }
 
 const listOf = (configs: Configs) => [...configs].map(([name, value]) => ({ name, value }))

@@ -9,6 +9,7 @@ import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import {
   isArchived,
   isReplica,
+  isStored,
   type PartitionId,
   type PartitionKey,
   partitionKey,
@@ -139,7 +140,7 @@ async function recoverOne(
     }
   }
   for (const segment of segments.values()) {
-    if (records.has(segment.id) || !isOfOneNode(segment, found.self)) continue
+    if (records.has(segment.id) || !isOfOneNode(segment, found.self) || isStored(segment)) continue
     if (hasFile(segment) || !(isArchived(segment) || (segment.end !== null && wasGivenUp(segment))))
       records.set(segment.id, recordOfChain(id, segment))
   }

@@ -7,7 +7,7 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
-import { type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
+import { isStored, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
 import type { ChainOrder } from '../cluster/control/controller.ts'
 import { type Room, roomiest } from '../cluster/control/room.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
@@ -115,13 +115,14 @@ export class HandOver {
   }
 
   /** Another copy's node, a different one each time. One whose disk is full only where all are: consumers read there. Where the copies are on storage nodes, any broker. */
-  #nextWriter({ replicas }: Segment, turn: number): NodeId | null {
+  #nextWriter(open: Segment, turn: number): NodeId | null {
+    const { replicas } = open
     const { metadata, others } = this.#node
     const writing = (nodeIds: readonly NodeId[]) => this.#ableOf(nodeIds.filter(id => mayWrite(metadata.nodes.get(id))))
     const holders = replicas.map(({ nodeId }) => nodeId)
     const near = writing(holders)
     const isApart = holders.some(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    const able = near.length === 0 && isApart ? writing(others) : near
+    const able = near.length === 0 && (isApart || isStored(open)) ? writing(others) : near
     return able[turn % Math.max(1, able.length)] ?? null
   }
 

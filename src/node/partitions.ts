@@ -59,6 +59,11 @@ export class NodePartitions {
     return next !== null
   }
 
+  /** The journal in the object store has a stored segment up to `end`, and every restore would find it there. */
+  journaled(segment: SegmentId, end: Offset): void {
+    this.#guard.enter(() => this.#driver.feed({ type: 'journaled', segment, end }))
+  }
+
   /** What the leader's controller says, or somebody in its place. */
   order(order: ChainOrder): void {
     this.#guard.enter(() => this.#driver.feed(order))

@@ -40,6 +40,12 @@ export interface CopySettings {
   readonly fileDeleteDelayMs: number
 }
 
+/** Sees what the core writes to cache copies, within its step. The journal in the object store gets its batches so. */
+export interface CacheWatcher {
+  opened(partition: PartitionId, copy: SegmentCopy): void
+  appended(copy: SegmentCopy, batch: Batch, bytes: Rope): void
+}
+
 export interface StoredCopiesParts {
   readonly store: LogStore
   readonly settingsOf: (topicId: TopicId) => CopySettings
@@ -110,6 +116,7 @@ const stuckRequestShare = 1 / 4
 export class StoredCopies implements SegmentStore {
   readonly writes: WriteOrder
   checks: ReplicaChecks | undefined
+  cacheWatcher: CacheWatcher | null = null
   readonly #parts: StoredCopiesParts
   readonly #logs = new Map<PartitionKey, PartitionLog>()
   readonly #copies = new Map<SegmentId, Stored>()
@@ -280,6 +287,7 @@ export class StoredCopies implements SegmentStore {
     const leaderEpoch = this.#parts.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
     const copy = openCopy(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
     this.#copies.set(id, { log, copy })
+    if (isCache) this.cacheWatcher?.opened(partition, copy)
   }
 
   #append(write: number, id: SegmentId, batch: Batch): void {
@@ -288,6 +296,7 @@ export class StoredCopies implements SegmentStore {
     const { header, bytes } = payload
     const { cached } = appendToCopy(log, copy, { header, bytes, base: batch.base }, write)
     if (payload instanceof NewPayload) payload.stored(cached)
+    if (copy.isCache) this.cacheWatcher?.appended(copy, batch, cached.rope)
   }
 
   #drop(write: number, id: SegmentId): void {

@@ -1,10 +1,13 @@
 /** What objects say of themselves, the least recently used first to go: one get each, of the object's end, however many wait for it. */
+
 import { TidelogError } from '../base/errors.ts'
 import type { ArchivedRange, PartitionId } from '../chain/segment.ts'
+import { isShared } from '../cluster/archived-segments.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange } from '../io/object-store.ts'
 import { type NoBlock, slowMsMax } from './block-loads.ts'
-import { loadDirectory } from './directory.ts'
+import { loadParts } from './directory.ts'
+import { parseJournalKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { type ArchivedPart, archivedPart } from './object-part.ts'
 import { RecentFindings } from './recent-findings.ts'
@@ -60,7 +63,7 @@ export class DirectoryCache {
 
   /** The part at hand; or waits so long for it. */
   find(wanted: RangeInStore, waitMs: number): ArchivedPart | NoBlock | Promise<ArchivedPart | NoBlock> {
-    const { key } = wanted
+    const key = nameOf(wanted)
     const kept = this.#kept.get(key)
     if (kept !== undefined) {
       this.#kept.delete(key)
@@ -83,11 +86,12 @@ export class DirectoryCache {
       bytes += partBytes + part.blocks.length * blockBytes
       bytes += (part.aborted.length + part.open.length + (part.ended?.length ?? 0)) * transactionBytes
     }
-    this.forget(key)
-    this.#kept.set(key, { directory, bytes })
+    const name = directoryName(key, parts[0]?.blocks[0]?.position)
+    this.forget(name)
+    this.#kept.set(name, { directory, bytes })
     this.#bytes += bytes
     for (const oldest of this.#kept.keys()) {
-      if (this.#bytes <= this.#bytesMax || oldest === key) break
+      if (this.#bytes <= this.#bytesMax || oldest === name) break
       this.forget(oldest)
     }
   }
@@ -98,7 +102,7 @@ export class DirectoryCache {
   }
 
   #begin(wanted: RangeInStore): Load {
-    const { key } = wanted
+    const key = nameOf(wanted)
     const outcome = this.#load(wanted).finally(() => this.#underWay.delete(key))
     const nowMs = this.#clock.monotonicMs()
     const load = { outcome, beganMs: nowMs, askedMs: nowMs }
@@ -107,12 +111,12 @@ export class DirectoryCache {
   }
 
   async #load(wanted: RangeInStore): Promise<Directory | NoBlock> {
-    const { key } = wanted
+    const key = nameOf(wanted)
     const askedMs = () => this.#underWay.get(key)?.askedMs ?? this.#clock.monotonicMs()
     const store = { get: (key: string, range: ObjectRange) => this.#gets.get({ key, range, askedMs }) }
     for (let attempt = 1; ; attempt++) {
       try {
-        this.note(key, (await loadDirectory(store, key)).parts)
+        this.note(wanted.key, await loadParts(store, wanted.key, wanted.range))
         return this.#kept.get(key)?.directory ?? 'late'
       } catch (error) {
         const code = error instanceof TidelogError ? error.code : null
@@ -139,6 +143,12 @@ export class DirectoryCache {
     })
   }
 }
+
+/** What a directory is kept by. In a shared object each part has its own. */
+export const directoryName = (key: string, position: number | undefined): string =>
+  parseJournalKey(key) === null ? key : `${key}@${position}`
+
+const nameOf = ({ key, range }: RangeInStore) => (isShared(range) ? directoryName(key, range.position) : key)
 
 /** A range that its own object does not know of is damage, too. */
 function partOf(directory: Directory, { partition, range }: RangeInStore): ArchivedPart | NoBlock {

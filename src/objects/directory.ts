@@ -1,8 +1,13 @@
 /** What an object in the store has: its directory, by one request for its end, or two where it knows of very many producers. */
+
+import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
 import { flattenRope } from '../base/rope.ts'
+import type { ArchivedRange } from '../chain/segment.ts'
+import { isShared } from '../cluster/archived-segments.ts'
 import type { ObjectStore } from '../io/object-store.ts'
-import { type ObjectPart, objectTailBytes, readDirectory, readFooter } from './object-format.ts'
+import { encodeRecord } from '../wire/on-disk.ts'
+import { type ObjectPart, objectDirectory, objectTailBytes, readDirectory, readFooter } from './object-format.ts'
 
 export interface LoadedDirectory {
   /** Of the whole object. */
@@ -12,6 +17,12 @@ export interface LoadedDirectory {
 }
 
 export async function loadDirectory(store: Pick<ObjectStore, 'get'>, key: string): Promise<LoadedDirectory> {
+  const { footer, directory } = await loadEnd(store, key)
+  return { size: footer.size, parts: readDirectory(directory, footer, key) }
+}
+
+/** The footer of any object, and the bytes of its directory. */
+export async function loadEnd(store: Pick<ObjectStore, 'get'>, key: string) {
   const { bytes, size } = await store.get(key, { last: objectTailBytes })
   const tail = flattenRope(bytes)
   const footer = readFooter(tail, size, key)
@@ -19,7 +30,49 @@ export async function loadDirectory(store: Pick<ObjectStore, 'get'>, key: string
   const at = from - (size - tail.length)
   const directory =
     at >= 0 ? tail.subarray(at, at + length) : flattenRope((await store.get(key, { from, length })).bytes)
-  return { size, parts: readDirectory(directory, footer, key) }
+  if (crc32c(directory) !== footer.directory.checksum)
+    throw new TidelogError('CORRUPT', `${key} has a directory that does not match its checksum`)
+  return { footer, directory }
+}
+
+/** What is asked for at first behind the blocks of a part in a shared object. */
+export const sharedPartBytes = 8192
+const sharedPartHeadBytes = 8
+
+/** The directory of one part of a shared object, behind its length and checksum. */
+export function encodeSharedPart(part: ObjectPart): Buffer {
+  const record = encodeRecord(objectDirectory, { parts: [part] })
+  const head = Buffer.alloc(sharedPartHeadBytes)
+  head.writeUInt32BE(record.length, 0)
+  head.writeUInt32BE(crc32c(record), 4)
+  return Buffer.concat([head, record])
+}
+
+/** The parts of a partition in the object of a range. Of a shared object nothing else is fetched. */
+export async function loadParts(
+  store: Pick<ObjectStore, 'get'>,
+  key: string,
+  range: Pick<ArchivedRange, 'object' | 'position' | 'length'>,
+): Promise<readonly ObjectPart[]> {
+  if (!isShared(range)) return (await loadDirectory(store, key)).parts
+  const at = range.position + range.length
+  const { bytes, size } = await store.get(key, { from: at, length: sharedPartBytes })
+  const first = flattenRope(bytes)
+  const from = at + sharedPartHeadBytes
+  const length = first.length < sharedPartHeadBytes ? 0 : first.readUInt32BE(0)
+  if (length === 0 || from + length > size) throw new TidelogError('CORRUPT', `${key} has no directory at byte ${at}`)
+  const record =
+    sharedPartHeadBytes + length <= first.length
+      ? first.subarray(sharedPartHeadBytes, sharedPartHeadBytes + length)
+      : flattenRope((await store.get(key, { from, length })).bytes)
+  const parts = readDirectory(
+    record,
+    { kind: 'b', size, directory: { from, length, checksum: first.readUInt32BE(4) } },
+    key,
+  )
+  if (parts[0]?.blocks[0]?.position !== range.position)
+    throw new TidelogError('CORRUPT', `${key} has the directory of another part at byte ${at}`)
+  return parts
 }
 
 /** The object itself is wrong, or gone; not the store. */

@@ -1,9 +1,11 @@
 /** Makes the object that takes the place of a segment that was not uploaded, out of what the store has on both sides of it. */
+
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ArchivedRange, PartitionId, Segment } from '../chain/segment.ts'
+import { isShared } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { orNull } from './coordinator-logs.ts'
-import { loadDirectory } from './directory.ts'
+import { loadDirectory, loadParts } from './directory.ts'
 import { knownInHole, type Sides } from './holes.ts'
 import { partitionObjectKey, partitionRef } from './keys.ts'
 import { type ObjectPart, PartitionObjectWriter } from './object-format.ts'
@@ -50,8 +52,10 @@ async function sidesOf(io: Taking, id: PartitionId, { kept, lost, later, objects
   }
   const endedMs = endTimesOf([...kept.chain, lost])
   const completed = new Map<string, Promise<readonly ObjectPart[]>>()
-  const inRange = ({ base, end, object }: ArchivedRange) => {
+  const inRange = (range: ArchivedRange) => {
+    const { base, end, object } = range
     const key = partitionObjectKey({ clusterId: io.clusterId, partition: id, base, object })
+    if (isShared(range)) return loadParts(io.store, key, range)
     const complete = async (part: ObjectPart) =>
       (await orNull(completePart(io.store, key, part, endedMs.get(end) ?? null))) ?? part
     const parts = completed.get(key) ?? partsOf(key).then(all => Promise.all(all.map(complete)))

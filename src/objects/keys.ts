@@ -5,10 +5,13 @@
  *
  * Ids are hex: a folder on some machines does not tell upper from lower case.
  */
+
 import { crc32c } from '../base/crc32c.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { PartitionId } from '../chain/segment.ts'
+import { folderOfShared, isShared } from '../cluster/archived-segments.ts'
+import { folderOfJournal } from '../cluster/journals.ts'
 
 /** 32 hex digits, as in the identity. */
 export type ClusterId = string
@@ -77,6 +80,7 @@ export function keyOfCondemned(clusterId: ClusterId, entry: string): string {
 }
 
 export function partitionObjectKey({ clusterId, partition, base, object }: PartitionObject): string {
+  if (isShared({ object })) return sharedObjectKey(clusterId, object)
   invariant(parsePartitionRef(object) !== null, 'an object of a partition has a name of that kind')
   return `${partitionFolder(clusterId, partition)}${digits(base, offsetDigits)}.${object.slice(1)}`
 }
@@ -90,6 +94,44 @@ export function parsePartitionKey(key: string): PartitionObject | null {
   const found = { clusterId, partition, base: Number(base) as Offset, object: `p${name}` }
   return parsePartitionRef(found.object) !== null && partitionObjectKey(found) === key ? found : null
 }
+
+/** What the metadata calls a shared object by. */
+export const sharedRef = (journal: number, { nodeId, incarnation, number }: ObjectName): ObjectRef =>
+  `b${journal}-${nodeId}-${incarnation}-${number}`
+
+export function sharedObjectKey(clusterId: ClusterId, ref: ObjectRef): string {
+  const [, journal, name] = /^b(\d+)-(\d+-\d+-\d+)$/.exec(ref) ?? []
+  invariant(name !== undefined, 'a shared object has a name of that kind')
+  return keyOfCondemned(clusterId, `${folderOfShared(Number(journal))}${name}`)
+}
+
+export const journalFolder = (clusterId: ClusterId, journal: number): string =>
+  keyOfCondemned(clusterId, folderOfJournal(journal))
+
+export const journalObjectKey = (clusterId: ClusterId, journal: number, number: number): string =>
+  `${journalFolder(clusterId, journal)}${digits(number, numberDigits)}`
+
+export interface JournalKey {
+  readonly clusterId: ClusterId
+  readonly journal: number
+  /** Null for a shared object. */
+  readonly number: number | null
+}
+
+/** Null for what is neither a numbered nor a shared object of a journal. */
+export function parseJournalKey(key: string): JournalKey | null {
+  const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/(?:j\/(\d{1,16})\/(\d{16})|b\/(\d{1,16})\/\d+-\d+-\d+)$/.exec(key)
+  if (parts === null) return null
+  const [, clusterId = '', ofNumbered, number, ofShared] = parts
+  return { clusterId, journal: Number(ofNumbered ?? ofShared), number: number === undefined ? null : Number(number) }
+}
+
+/** A seal is a header and nothing else. */
+export const isSealSize = (size: number): boolean => size === 64
+
+/** Seals are never deleted: the writer that one has fenced may wake up at any time. */
+export const isSeal = ({ key, size }: { readonly key: string; readonly size: number }): boolean =>
+  isSealSize(size) && parseJournalKey(key)?.number != null
 
 /** Whose records a request is about: of an object, or of a partition's folder; null for what is of no topic. */
 export function topicOfKey(key: string): TopicId | null {

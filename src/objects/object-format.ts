@@ -41,7 +41,7 @@ import type { ClusterId, ObjectName, ObjectRef } from './keys.ts'
 
 const magic = Buffer.from('TIDEBLOB')
 const objectVersion = 1
-const objectHeaderBytes = 64
+export const objectHeaderBytes = 64
 const objectFooterBytes = 64
 /** Of a block; a longer batch is a block alone. */
 export const blockBytesMax = 512 * 1024
@@ -323,7 +323,7 @@ export function readHeader(bytes: Buffer, what: string): ObjectHeader {
   return { kind, clusterId: header.toString('hex', 12, 28), name }
 }
 
-function encodeHeader({ kind, clusterId, name }: ObjectHeader): Buffer {
+export function encodeHeader({ kind, clusterId, name }: ObjectHeader): Buffer {
   const header = marked(kind)
   header.write(clusterId, 12, 'hex')
   header.writeInt32BE(name.nodeId, 28)
@@ -332,7 +332,7 @@ function encodeHeader({ kind, clusterId, name }: ObjectHeader): Buffer {
   return summed(header)
 }
 
-function encodeFooter(kind: ObjectKind, position: number, directory: Buffer): Buffer {
+export function encodeFooter(kind: ObjectKind, position: number, directory: Buffer): Buffer {
   const footer = marked(kind)
   writeInt64(footer, position + directory.length + objectFooterBytes, 12)
   writeInt64(footer, position, 20)

@@ -15,7 +15,7 @@ import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
 import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { BlockCache, type HeldBlock } from './block-cache.ts'
 import { BlockLoads, type NoBlock, slowMsMax } from './block-loads.ts'
-import { DirectoryCache, type RangeInStore } from './directory-cache.ts'
+import { DirectoryCache, directoryName, type RangeInStore } from './directory-cache.ts'
 import { type ClusterId, parsePartitionRef, partitionObjectKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { type ArchivedPart, blockAt, blockName, needsScan, type PlacedBlock } from './object-part.ts'
@@ -268,7 +268,7 @@ export class ArchiveReader {
     const taken = taking instanceof Promise ? await taking : taking
     if (typeof taken !== 'string') return taken
     // Its directory is at hand, and so it was there: whoever asks again looks for that anew.
-    if (taken === 'missing') this.#directories.forget(part.key)
+    if (taken === 'missing') this.#directories.forget(directoryName(part.key, part.blocks[0]?.position))
     return taken === 'missing' ? late : this.#miss(taken, block.end)
   }
 

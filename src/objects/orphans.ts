@@ -5,9 +5,15 @@
  */
 import type { Offset } from '../base/ids.ts'
 import { archivedEnd, isArchived, type Partition, type PartitionId, partitionKey } from '../chain/segment.ts'
-import { folderOfObjects, objectOf } from '../cluster/archived-segments.ts'
+import { folderOfObjects, folderOfShared, objectOf } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
-import { firstMendingNumber, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
+import {
+  firstMendingNumber,
+  type JournalKey,
+  type ObjectName,
+  type PartitionObject,
+  parsePartitionRef,
+} from './keys.ts'
 
 interface Known {
   readonly objects: ReadonlySet<string>
@@ -31,6 +37,12 @@ export class Orphans {
     const known = this.#known(partition)
     // The topic is gone, and what was to be deleted with it was.
     return known === null || (!known.objects.has(object) && base < known.archivedEnd)
+  }
+
+  /** An object of a journal that has ended, put too late for the deletion of its folders. Or the cluster was restored without that journal. */
+  hasOfJournal({ journal }: JournalKey): boolean {
+    const { journals, condemned, nextSegmentId } = this.#metadata
+    return journal < nextSegmentId && !journals.records.has(journal) && !condemned.has(folderOfShared(journal))
   }
 
   /** A node, or a life, that nobody has heard of may be one that a later state knows. */

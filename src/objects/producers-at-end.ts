@@ -15,24 +15,28 @@ import type { ObjectPart } from './object-format.ts'
 /** A segment of a GiB has sixteen. What lies further back is too old for a retry, and read only for a transaction that began there. */
 const objectsMax = 32
 
-/** `archive`: the newest first. */
+/** `archive`: the newest first. `isComplete`: nothing was lost behind it, as in a stored partition; then no producer may leave a gap. */
 export async function producersAtEnd(
   archive: Iterable<ArchivedRange>,
   end: Offset,
   partsOf: (range: ArchivedRange) => Promise<readonly ObjectPart[]>,
+  isComplete = false,
 ): Promise<ProducerState[]> {
   const found: ObjectPart[] = []
   let looks = 0
+  let isExact = isComplete
   for (const range of archive) {
-    if (++looks > objectsMax && !found[0]?.open.some(({ firstOffset }) => firstOffset < range.end)) break
+    if (!isExact && ++looks > objectsMax && !found[0]?.open.some(({ firstOffset }) => firstOffset < range.end)) break
     const part = (await partsOrNone(range, partsOf)).find(({ base }) => base === range.base)
     if (part !== undefined) found.push(part)
+    else isExact = false
     if (part?.knowsProducers === true) break
   }
   const table: ProducerTable = new Map()
   for (const { producers } of found.reverse()) {
     for (const one of toProducers(producers)) mergeProducer(table, goingOn(table.get(one.producerId), one))
   }
+  if (isExact && found[0]?.knowsProducers === true) return [...table.values()]
   return Array.from(table.values(), state => withLoss(state, end))
 }
 

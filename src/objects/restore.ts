@@ -177,6 +177,8 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.era = era
   metadata.security.putAll(copy.security)
   metadata.brokerConfigs = copy.brokerConfigs
+  // They are all taken in. Their records keep the shared objects that ranges lie in.
+  for (const [id, journal] of copy.journals.records) metadata.journals.records.set(id, journal)
   for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)
   metadata.retiredDisks = copy.retiredDisks
   for (const id of copy.departedNodes) if (id !== nodeId) metadata.departedNodes.add(id)

@@ -5,7 +5,7 @@ import { Prng } from '../base/prng.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../cluster/snapshot.ts'
 import { loadWhole } from '../log/whole-file.ts'
 import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { restoreDisk } from './restoring.ts'
+import { restoreDisk } from './restore/restoring.ts'
 import { clusterId, StoredCluster } from './stored-cluster.test-kit.ts'
 
 async function restored(lost: StoredCluster) {

@@ -14,6 +14,7 @@ import {
   topicDefinition,
   topicSettings,
 } from '../../config/configs.ts'
+import { notStoredText } from '../../config/tiering-rules.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -174,8 +175,11 @@ async function changeTopic<A extends AskedChange>(
     if (untiered !== null) return { refusal: { error: 'INVALID_CONFIG', message: untiered } }
     const keptBy = topic.internal ? brokersNeed(topic.configs, changed) : null
     if (keptBy !== null) return { refusal: keptBy }
+    const becomesStored = changed.get('tidelog.flush') === 'store' && topic.settings.flush !== 'store'
+    const unfit = becomesStored ? ((await storage.whyNotStored?.()) ?? null) : null
+    if (unfit !== null) return { refusal: { error: 'INVALID_CONFIG', message: notStoredText(unfit) } }
     if (validateOnly || areEqual(topic.configs, changed)) return { refusal: null }
-    const leavesStore = topic.settings.isTiered && !settings.isTiered
+    const leavesStore = topic.settings.isTiered && !settings.isTiered && settings.flush !== 'store'
     const tooEarly = leavesStore ? ((await storage.whyNoTopicLeavesStore?.()) ?? null) : null
     if (tooEarly !== null) {
       const message = `Tiered storage can be disabled for a topic only after all nodes are upgraded: ${tooEarly}.`

@@ -9,7 +9,7 @@ export function whyNotUntiered(
   settings: TopicSettings,
   overrides: ReadonlyMap<string, string>,
 ): string | null {
-  if (!topic.settings.isTiered || settings.isTiered) return null
+  if (!topic.settings.isTiered || settings.isTiered || settings.flush === 'store') return null
   if (overrides.get('remote.log.delete.on.disable')?.toLowerCase() === 'true') return null
   const hasObjects = topic.partitions.some(partition => partition.segments().some(({ place }) => place !== 'disk'))
   if (!hasObjects) return null

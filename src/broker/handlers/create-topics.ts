@@ -7,7 +7,7 @@
  */
 
 import type { TopicId } from '../../base/ids.ts'
-import { checkTopicConfigs, conflictIn } from '../../config/configs.ts'
+import { checkTopicConfigs, conflictIn, topicSettings } from '../../config/configs.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { CreateOutcome, TopicSpec } from '../../engine/api/storage.ts'
@@ -115,13 +115,18 @@ class Checks {
     return parts.access.check(principal, anywhere, clusterResource) || parts.access.check(principal, rule, name)
   }
 
-  #askedSize({ numPartitions, replicationFactor: asked }: AskedTopic): Checked<Size> {
+  #askedSize({ numPartitions, replicationFactor: asked, configs: own }: AskedTopic): Checked<Size> {
     const { storage, configs } = this.#context.parts
     const { partitionsDefault } = configs.settings
     const partitions = numPartitions === -1 ? partitionsDefault : numPartitions
     const replicationFactor = asked === -1 ? replicationFactorDefault({ configs, storage }) : asked
     if (partitions < 1) return refuse('INVALID_PARTITIONS', 'A topic has at least one partition.')
-    const problem = factorProblem(storage, replicationFactor)
+    // Programs ask for three replicas by themselves, and a stored topic has none.
+    const given = new Map(own.map(({ name, value }) => [name, value?.trim()]))
+    const flush =
+      given.get('tidelog.flush') ??
+      (given.get('cleanup.policy')?.includes('compact') ? 'sync' : topicSettings(configs, new Map()).flush)
+    const problem = flush === 'store' && replicationFactor > 0 ? null : factorProblem(storage, replicationFactor)
     if (problem !== null) return refuse('INVALID_REPLICATION_FACTOR', problem)
     return { error: 'NONE', value: { partitions, replicationFactor } }
   }

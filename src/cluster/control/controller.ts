@@ -21,6 +21,7 @@ import {
   ackQuorumOf,
   fenceQuorumOf,
   isOfEarlierLife,
+  isStored,
   type Partition,
   type PartitionId,
   type PartitionKey,
@@ -244,13 +245,51 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
 function look(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment === null) return openFirst(controller, round, id, record)
+  if (isStored(segment)) return lookAtStored(controller, round, id, record, segment)
   if (needsRecovery(round, record, segment)) return recover(controller, round, id, record, segment)
   return grow(controller, round, id, record, segment)
+}
+
+/** A stored segment is not recovered: its journal is closed, and the nodes take that over by themselves. */
+function lookAtStored(
+  controller: Controller,
+  round: Round,
+  id: PartitionId,
+  record: Partition,
+  segment: Segment,
+): boolean {
+  const { journal = 0, state, writer } = segment
+  if (state === 'sealing') return false
+  if (needsRecovery(round, record, segment)) {
+    if (mayAsk(controller, round, `close ${journal}`, controller.settings.repeatMs))
+      round.orders.push({ do: 'propose', command: { do: 'closeJournal', journal } })
+    return true
+  }
+  const next = place(round, { partition: id, reason: 'reassignment' })
+  if (next === null || next.writer === writer) return false
+  if (!mayAsk(controller, round, `grow ${partitionKey(id)}`, controller.settings.growPauseMs)) return true
+  addPlacement(round.loads, next)
+  round.orders.push({
+    do: 'order',
+    to: writer,
+    event: { type: 'placement', partition: id, reason: 'reassignment', next },
+  })
+  return true
+}
+
+/** Whether another node might be a better writer of a stored segment. */
+function mustMove({ metadata, roomOf }: Round, { assignment }: Partition, { writer }: Segment): boolean {
+  const isUnassigned = assignment.length > 0 && !assignment.includes(writer)
+  return isUnassigned || roomOf(writer) === 'none' || !mayWrite(metadata.nodes.get(writer))
 }
 
 /** Most partitions need nothing; this is all that a round does with them. */
 function needsAttention(round: Round, record: Partition): boolean {
   const segment = unsealed(record)
+  if (segment !== null && isStored(segment))
+    return needsRecovery(round, record, segment) || mustMove(round, record, segment)
+  // Its writer goes on in a stored segment by itself.
+  if (segment !== null && record.config.flush === 'store') return needsRecovery(round, record, segment)
   return segment === null || !isAsWanted(round, segment, record) || needsRecovery(round, record, segment)
 }
 
@@ -421,7 +460,12 @@ function leadBack(controller: Controller, round: Round): boolean {
       const [first] = assignment
       const segment = chain.at(-1)
       if (first === undefined || segment?.state !== 'open' || segment.writer === first) continue
-      if (!hasCopy(segment, first) || !isWelcome(round, first) || !mayWrite(round.metadata.nodes.get(first))) continue
+      if (
+        !(hasCopy(segment, first) || isStored(segment)) ||
+        !isWelcome(round, first) ||
+        !mayWrite(round.metadata.nodes.get(first))
+      )
+        continue
       handOver(controller, round, { topicId: topic.id, index }, segment.writer, first)
       if (--left === 0) return true
     }

@@ -100,6 +100,7 @@ export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement)
 
 function place(wish: PlacementWish, { config, assignment }: Wanted, current: Segment | null): Placement | null {
   const live = candidatesOf(wish, assignment, current)
+  if (config.flush === 'store') return placeStored(wish, live, assignment, current)
   const candidates = ableOf(
     wish,
     live.filter(one => one.mayStore),
@@ -121,6 +122,23 @@ function place(wish: PlacementWish, { config, assignment }: Wanted, current: Seg
     replicas: chosen.map(({ nodeId, diskId, incarnation }) => ({ nodeId, diskId, incarnation })),
     ackQuorum: ackQuorumOf(copies, config.minInsync),
   }
+}
+
+/** A stored segment has a writer and nothing else. */
+function placeStored(
+  wish: PlacementWish,
+  live: Candidate[],
+  assignment: readonly NodeId[],
+  current: Segment | null,
+): Placement | null {
+  const writers = ableOf(
+    wish,
+    live.filter(one => one.mayWrite),
+    1,
+  )
+  if (writers.length === 0) return null
+  const { nodeId, diskId, incarnation } = chooseWriter(writers, wish, assignment, current)
+  return { writer: nodeId, writerIncarnation: incarnation, replicas: [{ nodeId, diskId, incarnation }], ackQuorum: 1 }
 }
 
 /** Who waits for a copy on a full disk waits long. */

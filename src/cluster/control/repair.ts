@@ -177,7 +177,11 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
     const segment = record.chain[next] as Segment
     budget.work--
     if (segment.end === null || isStored(segment)) continue
-    if (segment.state !== 'deleting' && (needsNoReplica(segment) || isWhole(audit, segment, record))) continue
+    if (
+      segment.state !== 'deleting' &&
+      (needsNoReplica(segment) || isStored(segment) || isWhole(audit, segment, record))
+    )
+      continue
     budget.work -= workOfOthers
     if (segment.state === 'deleting') removeLost(repairs, round, id, segment)
     else if (!repairs.underWay.has(segment.id)) {

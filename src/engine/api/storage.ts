@@ -86,6 +86,8 @@ export interface Storage {
   configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>): Promise<KafkaErrorName | 'STALE'>
   /** Before a topic leaves the object store: null when what that has of it can be forgotten, as all nodes know how. */
   whyNoTopicLeavesStore?(): Promise<string | null>
+  /** Why no topic can have `tidelog.flush=store`; null where one can. */
+  whyNotStored?(): Promise<string | null>
   /** A block of producer ids nobody else ever gets. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>
   /** Where the data lies, and the room on that file system. */

@@ -237,7 +237,10 @@ class Survey {
 
   #hasQuorumInOneRack({ settings }: Topic, { redundancy: { wanted, acknowledging } }: PartitionStore): boolean {
     if (this.#racks.size === 0) return false
-    const quorum = ackQuorumOf(acknowledging.length, minInsyncOf(settings, wanted, this.#members.all))
+    const quorum =
+      settings.flush === 'store'
+        ? 1
+        : ackQuorumOf(acknowledging.length, minInsyncOf(settings, wanted, this.#members.all))
     const racks = acknowledging.flatMap(nodeId => this.#racks.get(nodeId) ?? [])
     return quorum > 1 && racks.some(rack => racks.filter(other => other === rack).length >= quorum)
   }

@@ -1,4 +1,5 @@
 /** Appends to one partition: a batch is admitted in order (`admission.ts`), handed to the chain's core, and its outcome is reported. */
+
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { Offset } from '../../base/ids.ts'
 import type { ProduceError, ProduceResult } from '../../chain/events.ts'
@@ -8,6 +9,7 @@ import { NewPayload } from '../../node/stored-copies.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
+import type { Admittance } from '../diskless/journal-writer.ts'
 import { Admission, refuse, slowReplicas } from './admission.ts'
 import type { PartitionRolls } from './rolls.ts'
 import type { PartitionState } from './state.ts'
@@ -38,6 +40,8 @@ export class PartitionAppends {
       ownEpoch: () => (state.leader < 0 || state.leader === node.peer.nodeId ? state.leaderEpoch : null),
       isOpenFor: batch => {
         rolls.rollBefore(batch)
+        const admittance = this.#admittanceOf(batch)
+        if (admittance !== 'take') return admittance === 'refuse'
         return !node.partitions.mustWait(state.id, { bytes: batch.bytes.length, limits: settings() })
       },
       take: (batch, acks, resolve) => this.#take(batch, acks, resolve),
@@ -56,9 +60,18 @@ export class PartitionAppends {
       })
     }
     const stops = [this.#state.log.onRoom(wake), this.#state.onChange(wake)]
+    const { diskless } = this.#state.parts
+    if (diskless !== null && this.#state.last?.journal !== undefined) stops.push(diskless.onRoom(wake))
     return () => {
       for (const stop of stops) stop()
     }
+  }
+
+  /** All stored partitions of a node share the window of its journal. */
+  #admittanceOf({ bytes }: Batch): Admittance {
+    const journal = this.#state.last?.journal
+    if (journal === undefined || !this.#state.isReady) return 'take'
+    return this.#state.parts.diskless?.admits(journal, bytes.length) ?? 'refuse'
   }
 
   /** Another node leads, or has led. */
@@ -114,6 +127,10 @@ export class PartitionAppends {
         resolve(refuse('OUT_OF_ORDER_SEQUENCE_NUMBER', 'an earlier batch of this producer was refused'))
         return
       }
+    }
+    if (this.#admittanceOf(batch) === 'refuse') {
+      resolve(this.#admission.miss(batch, slowStore))
+      return
     }
     this.#rolls.appendedAtMs = clock.nowMs()
     const { header, appendTimeMs } = this.#timed(batch)
@@ -172,6 +189,7 @@ export class PartitionAppends {
 }
 
 const gone: Refused = refuse('UNKNOWN_TOPIC_OR_PARTITION', 'the partition is gone')
+const slowStore: Refused = refuse('KAFKA_STORAGE_ERROR', 'the object store does not keep up, or cannot be reached')
 const notLeader: Refused = refuse('NOT_LEADER_OR_FOLLOWER', 'another node leads this partition')
 
 const sentences: Readonly<Partial<Record<string, string>>> = {

@@ -150,6 +150,11 @@ export class Partition implements PartitionStore {
     return readReplicasOf(this.#state, from)
   }
 
+  /** It may wait for the object store before it has a leader. */
+  get isStored(): boolean {
+    return this.#state.last?.journal !== undefined
+  }
+
   get isReady(): boolean {
     return this.#state.isReady
   }

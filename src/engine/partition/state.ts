@@ -13,6 +13,7 @@ import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { Node } from '../../node/node.ts'
 import type { StoredCopies } from '../../node/stored-copies.ts'
 import type { OtherCopies } from '../api/storage.ts'
+import type { Diskless } from '../diskless/diskless.ts'
 import type { ArchivedReads } from '../tiering/tiered-reads.ts'
 import type { Archive } from '../tiering/tiering.ts'
 import type { LookGate } from './decompression-limit.ts'
@@ -31,6 +32,7 @@ export interface PartitionParts {
   readonly settings: () => TopicSettings
   /** Null without an object store. */
   readonly archive: Archive | null
+  readonly diskless: Diskless | null
   /** The disk cannot be trusted any more, or an invariant is broken; the process must stop. */
   readonly fail: (error: unknown) => void
 }

@@ -11,7 +11,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
-import { keyOfCondemned } from '../../objects/keys.ts'
+import { isSeal, keyOfCondemned } from '../../objects/keys.ts'
 import type { MetadataCopies } from './metadata-snapshots.ts'
 import { type ArchiveParts, type ArchiveTask, decided } from './parts.ts'
 
@@ -119,7 +119,7 @@ export class Cleaner implements ArchiveTask {
     const store = this.#parts.storeFor('delete')
     let isWhole = true
     for await (const { entries } of pagesOf(store, folder)) {
-      const keys = entries.map(({ key }) => key)
+      const keys = entries.filter(entry => !isSeal(entry)).map(({ key }) => key)
       if (keys.length > 0) {
         if (!(await this.#copies.lookAgain())) throw new TidelogError('STORE_BUSY', 'its deletion is not confirmed')
         isWhole = (await store.remove(keys)).length === 0 && isWhole

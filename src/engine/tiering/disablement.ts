@@ -6,7 +6,7 @@
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
-import { hasChecksum, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { hasChecksum, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { untiering } from '../../cluster/commands.ts'
 import { StepMeter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
@@ -30,7 +30,7 @@ export class Leaver implements ArchiveTask {
     const meter = new StepMeter()
     if (node().metadata.featureLevel < untiering) return
     for (const topic of topics()) {
-      if (topic.internal || topic.settings.isTiered) continue
+      if (topic.internal || topic.settings.isTiered || topic.settings.flush === 'store') continue
       for (const { index } of topic.partitions) {
         const id = { topicId: topic.id, index }
         await this.#leave(id, topic)
@@ -67,6 +67,7 @@ export class Leaver implements ArchiveTask {
       segment =>
         segment.state === 'sealed' &&
         segment.archive.length > 0 &&
+        !isStored(segment) &&
         (segment.complete ?? []).length >= segment.ackQuorum &&
         !this.#kept.has(segment.id) &&
         holdersOf(metadata, record, segment)[0] === nodeId &&

@@ -105,7 +105,8 @@ export class Releaser implements ArchiveTask {
 }
 
 function hasLocalRetention({ settings }: Topic): boolean {
-  return settings.isTiered && (settings.localRetentionMs >= 0 || settings.localRetentionBytes >= 0)
+  const isInStore = settings.isTiered || settings.flush === 'store'
+  return isInStore && (settings.localRetentionMs >= 0 || settings.localRetentionBytes >= 0)
 }
 
 /** Where the disks' part of the log may begin. */

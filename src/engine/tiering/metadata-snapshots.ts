@@ -40,7 +40,7 @@ import {
   type ScrubPlace,
   type TopicWatermarks,
 } from '../../objects/metadata-snapshot.ts'
-import { claimEra } from '../../objects/restoring.ts'
+import { claimEra } from '../../objects/restore/restoring.ts'
 import {
   type CopyKey,
   type Found,
@@ -399,7 +399,7 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 
   /**
-   * A start that accepts an older directory takes over before anything is opened (`objects/restoring.ts`), if it sees there that it is one.
+   * A start that accepts an older directory takes over before anything is opened (`objects/restore/restoring.ts`), if it sees there that it is one.
    * Of a backup of a life that went on, that shows only now. The store has no names of this life then; where it has, the next start takes over.
    */
   #mayAccept({ copies }: Found): boolean {

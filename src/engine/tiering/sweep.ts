@@ -10,7 +10,7 @@
 
 import { mayDeleteByAge } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
-import { type PartitionObject, parsePartitionKey } from '../../objects/keys.ts'
+import { isSeal, type PartitionObject, parseJournalKey, parsePartitionKey } from '../../objects/keys.ts'
 import { Orphans } from '../../objects/orphans.ts'
 import type { SweepFigures } from '../api/services.ts'
 import type { MetadataCopies } from './metadata-snapshots.ts'
@@ -121,11 +121,11 @@ export class Sweeper implements ArchiveTask {
     const orphans: string[] = []
     let objects = 0
     for await (const { entries, storeTimeMs } of pagesOf(store, prefix)) {
-      for (const { key, changedMs } of entries) {
-        const object = parsePartitionKey(key)
-        if (object === null || object.clusterId !== clusterId) continue
+      for (const { key, size, changedMs } of entries) {
+        const object = parsePartitionKey(key) ?? parseJournalKey(key)
+        if (object === null || object.clusterId !== clusterId || isSeal({ key, size })) continue
         objects++
-        if (storeTimeMs - changedMs > settings.sweepAgeMs && known.has(object)) orphans.push(key)
+        if (storeTimeMs - changedMs > settings.sweepAgeMs && isOrphan(known, key)) orphans.push(key)
       }
     }
     return { objects, orphans }
@@ -137,11 +137,16 @@ export class Sweeper implements ArchiveTask {
       if (!(await this.#copies.lookAgain())) return
       // By the newest state, which may have changed while the store was asked.
       const known = new Orphans(this.#parts.node().metadata)
-      const some = keys.slice(from, from + keysMax).filter(key => known.has(parsePartitionKey(key) as PartitionObject))
+      const some = keys.slice(from, from + keysMax).filter(key => isOrphan(known, key))
       if (some.length === 0) continue
       const left = await store.remove(some)
       this.#removed += some.length - left.length
       this.#orphans.set(folder, (this.#orphans.get(folder) ?? 0) - (some.length - left.length))
     }
   }
+}
+
+function isOrphan(known: Orphans, key: string): boolean {
+  const ofJournal = parseJournalKey(key)
+  return ofJournal === null ? known.has(parsePartitionKey(key) as PartitionObject) : known.hasOfJournal(ofJournal)
 }

@@ -8,11 +8,11 @@
 import type { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import { type ArchivedRange, isStored, type PartitionId } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import { loadDirectory } from '../../objects/directory.ts'
+import { isOfObject, loadParts } from '../../objects/directory.ts'
 import { firstMendingNumber, type ObjectName, partitionObjectKey } from '../../objects/keys.ts'
 import { type ArchiveDamage, ArchiveReader } from '../../objects/object-reader.ts'
 import { completePart, endTimesOf } from '../../objects/part-scans.ts'
@@ -58,6 +58,8 @@ export class Archive {
   readonly copies: MetadataCopies
   readonly sweeper: Sweeper
   readonly uploader: Uploader
+  /** Of what else depends on the store. */
+  otherWarning: () => string | null = () => null
   readonly #options: ArchiveOptions
   readonly #life: Lifetime
   readonly #meter: StoreMeter
@@ -139,12 +141,20 @@ export class Archive {
       await this.#life.sleep(Math.min(waitMs, producersRetryMsMax))
     }
     const patient = { get: (key: string, range: ObjectRange) => askAgain(() => store.get(key, range), wait) }
-    const partsOf = async ({ base, end, object }: ArchivedRange) => {
+    const partsOf = async (range: ArchivedRange) => {
+      const { base, end, object } = range
       const key = partitionObjectKey({ clusterId, partition: id, base, object })
-      const { parts } = await loadDirectory(patient, key)
+      // The store may damage a response.
+      const load = () => loadParts(patient, key, range)
+      const parts = await load().catch(error => (isOfObject(error) ? load() : Promise.reject(error)))
       return Promise.all(parts.map(part => completePart(patient, key, part, endedMs.get(end) ?? null)))
     }
-    return producersAtEnd(archive.reverse(), chain[last]?.end as Offset, partsOf)
+    const ended = chain[last]
+    // A restore may have cut off replicated segments behind the last stored one.
+    const isStillStored =
+      node().metadata.partition(id)?.config.flush === 'store' || (ended?.id ?? 0) >= node().metadata.restoredFrom
+    const isComplete = ended !== undefined && isStored(ended) && ended.sealReason !== 'forced recovery' && isStillStored
+    return producersAtEnd(archive.reverse(), ended?.end as Offset, partsOf, isComplete)
   }
 
   #nameOf({ topicId, index }: PartitionId): string {
@@ -185,7 +195,7 @@ export class Archive {
 
   /** Why requests to the store fail; null while they succeed. */
   get warning(): string | null {
-    return this.#meter.warning
+    return this.#meter.warning ?? this.otherWarning()
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Which sealed segments are to be uploaded, and which of them by this node now: of each partition the oldest that the store does not have whole. */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
-import { isArchived, isGivenUp, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { isArchived, isGivenUp, isStored, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Topic } from '../api/storage.ts'
 import type { DueSegment } from './upload-shares.ts'
@@ -13,7 +13,7 @@ export interface Upload {
 
 /** Offsets of groups go there whenever there is a store, so that they come back with it. */
 export function isUploaded({ internal, settings }: Pick<Topic, 'internal' | 'settings'>): boolean {
-  return internal || (settings.isTiered && !settings.isCopyingOff)
+  return internal || settings.flush === 'store' || (settings.isTiered && !settings.isCopyingOff)
 }
 
 /** Of one partition, so that a large one is no slower than many. */
@@ -32,7 +32,7 @@ const awaiting = new WeakMap<Partition, readonly Segment[]>()
 function awaitingUpload(partition: Partition): readonly Segment[] {
   let segments = awaiting.get(partition)
   if (segments === undefined) {
-    segments = partition.chain.filter(segment => mayUpload(partition, segment))
+    segments = partition.chain.filter(segment => mayUpload(partition, segment) && !isStored(segment))
     awaiting.set(partition, segments)
   }
   return segments
@@ -75,6 +75,8 @@ export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSe
 export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>, segment: Segment): boolean {
   const { state, base, end, sealReason } = segment
   if (sealReason === 'compaction' || isGivenUp(segment)) return false
+  // Its writer uploads it. Even below the log start it holds up the journal, for the producer state at its end.
+  if (isStored(segment)) return state === 'sealed' && !isArchived(segment)
   return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isArchived(segment)
 }
 

@@ -12,7 +12,7 @@ import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import { type ArchivedRange, archivedEnd, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { type ArchivedRange, archivedEnd, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
 import { isClosed } from './lifetime.ts'
@@ -22,6 +22,9 @@ import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
 
 const uploadsMax = 3
+/** The stored segments of thin partitions end by the thousand, and take the time of a request each. */
+const smallUploadsMax = 32
+const smallBytesMax = 1 << 20
 /** After a disk that did not give what it has, or a refusal; and after a store that did not keep what it got. */
 const failedAgainMs = 60_000
 const storeAgainMs = 3_600_000
@@ -37,6 +40,12 @@ export interface UploadHooks {
   readonly isOpen: () => boolean
   /** The object was read back: nobody needs to ask for its directory. */
   readonly onStored?: (key: string, part: ObjectPart) => void
+  /** For the uploader of this node's stored segments, which needs no orders. */
+  readonly cached?: {
+    readonly due: () => Upload[]
+    /** The journal has the segment, so it is not tried again from the cache copy. */
+    readonly onFailed: (segment: SegmentId, why: string) => void
+  }
 }
 
 export class Uploader implements ArchiveTask {
@@ -74,19 +83,26 @@ export class Uploader implements ArchiveTask {
     const pool = this.#pool ?? new BufferPool(uploadsMax * settings.objectBytes, logs.settings.wipesMemory)
     const underWay = new Map<SegmentId, Promise<void>>()
     let due: Upload[] = []
+    const large = new Set<SegmentId>()
+    const hasRoom = () => large.size < uploadsMax && underWay.size < smallUploadsMax
     const next = () => {
       if (due.length === 0) due = this.#due().filter(({ segment }) => !underWay.has(segment))
       return due.shift()
     }
     try {
       for (;;) {
-        for (let one = next(); one !== undefined; one = underWay.size < uploadsMax ? next() : undefined) {
+        for (let one = hasRoom() ? next() : undefined; one !== undefined; one = hasRoom() ? next() : undefined) {
           const { segment } = one
+          const bytes = this.#hooks.cached && this.#record(one.partition, segment)?.bytes
+          if (bytes === undefined || bytes > smallBytesMax) large.add(segment)
           this.#pool = pool
           this.#uploadedMs = clock.monotonicMs()
           underWay.set(
             segment,
-            this.#tryUpload(one, pool).finally(() => underWay.delete(segment)),
+            this.#tryUpload(one, pool).finally(() => {
+              underWay.delete(segment)
+              large.delete(segment)
+            }),
           )
         }
         if (underWay.size === 0) return
@@ -107,6 +123,8 @@ export class Uploader implements ArchiveTask {
     for (const [segment, sinceMs] of this.#unanswered) {
       if (now - sinceMs > 2 * silentMsMax) this.#unanswered.delete(segment)
     }
+    if (this.#hooks.cached !== undefined)
+      return this.#hooks.cached.due().filter(one => !this.#postponed.has(one.segment))
     return dueUploads(node().metadata, topics(), nodeId, (partition, id) => {
       if (!this.#isOwn(id)) return false
       const copy = copies.logOf(partition).copies.find(one => one.id === id)
@@ -115,7 +133,7 @@ export class Uploader implements ArchiveTask {
   }
 
   #isOwn(segment: SegmentId): boolean {
-    return this.#parts.node().isAlone || this.#ordered.has(segment)
+    return this.#hooks.cached !== undefined || this.#parts.node().isAlone || this.#ordered.has(segment)
   }
 
   async #tryUpload(upload: Upload, pool: BufferPool): Promise<void> {
@@ -131,7 +149,8 @@ export class Uploader implements ArchiveTask {
 
   #postpone({ topic, partition, segment }: Upload, delayMs: number, why: string): void {
     this.#postponed.set(segment, this.#parts.clock.monotonicMs() + delayMs)
-    this.#problem(`the segment ${segment} of ${topic}-${partition.index} ${why}; it is tried again`)
+    if (this.#hooks.cached !== undefined) this.#hooks.cached.onFailed(segment, why)
+    else this.#problem(`the segment ${segment} of ${topic}-${partition.index} ${why}; it is tried again`)
   }
 
   #problem(what: string): void {
@@ -145,8 +164,9 @@ export class Uploader implements ArchiveTask {
     const segment = this.#wanted(upload)
     if (!copies.logOf(partition).copies.some(({ id }) => id === segment.id) || !this.#isOwn(segment.id)) return
     const place = { partition, segment, from: archivedEnd(segment), to: segment.end as Offset }
-    const check = (_part: ObjectPart, isUnanswered: boolean) => {
+    const check = (part: ObjectPart, isUnanswered: boolean) => {
       this.#wanted(upload)
+      if (isStored(segment) && part.holes.length > 0) throw new TidelogError('CORRUPT', 'its cache copy is corrupt')
       if (isUnanswered && this.#mayWait(segment.id))
         throw new TidelogError('OVERLOADED', 'this disk lacks some of it, and the nodes that have it do not respond')
     }
@@ -182,6 +202,8 @@ export class Uploader implements ArchiveTask {
     const segment = partition?.chain.find(one => one.id === segmentId)
     if (partition === null || segment === undefined || !mayUpload(partition, segment) || !this.#hooks.isOpen())
       throw new Unwanted()
+    // Its journal is closed.
+    if (isStored(segment) && segment.replicas.length === 0) throw new Unwanted()
     return segment
   }
 

@@ -1,6 +1,6 @@
 /**
  * What a start does with its data directory and the object store before anything is opened: `--restore` fills an empty directory,
- * `--take-over` goes on from one although the cluster was restored elsewhere. `objects/restoring.ts` has the steps; here is what keeps
+ * `--take-over` goes on from one although the cluster was restored elsewhere. `objects/restore/restoring.ts` has the steps; here is what keeps
  * people from losing something by them.
  */
 import { resolve } from 'node:path'
@@ -16,7 +16,7 @@ import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
-import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restoring.ts'
+import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
 import { askAgain, firstWaitMs } from '../../objects/retry.ts'
 import { whileAlive } from '../../platform/clock.ts'
 import type { Logger } from '../logging/log.ts'

@@ -64,6 +64,18 @@ export interface BucketHooks {
   readonly onMisuse?: (what: string) => void
 }
 
+export interface StoreRequest {
+  readonly kind: string
+  readonly key: string
+  readonly bytes: number
+}
+
+/** A request hangs before it reaches the store, or its response does. */
+export interface Hold {
+  readonly until: Promise<void>
+  readonly isAfter: boolean
+}
+
 const listedMax = 1000
 const soundAfterDamage = 3
 const answerMsMax = 10_000
@@ -76,6 +88,8 @@ export class SimulatedBucket {
   clockAheadMs = 0
   /** Virtual milliseconds that a request takes at least, and at most beside slow ones. */
   latencyMs: readonly [number, number] = [1, 30]
+  /** Sees every request as it is made, and may hold it. */
+  intercept: ((request: StoreRequest) => Hold | null) | null = null
   readonly objects = new Map<string, StoredObject>()
   /** Taken away by somebody who has nothing to do with the nodes. */
   readonly lost = new Map<string, StoredObject>()
@@ -118,7 +132,14 @@ export class SimulatedBucket {
 
   /** The bucket as one process sees it, whose requests are never answered after its death. */
   connect(isAlive: () => boolean = () => true): ObjectStore {
-    const ask = <T>(request: Request<T>): Promise<T> => this.#ask(request, isAlive)
+    const ask = <T>(request: Request<T>): Promise<T> => {
+      const hold = this.intercept?.(request) ?? null
+      if (hold === null) return this.#ask(request, isAlive)
+      if (!hold.isAfter) return hold.until.then(() => this.#ask(request, isAlive))
+      return this.#ask(request, isAlive).finally(() =>
+        hold.until.then(() => (isAlive() ? null : new Promise(() => {}))),
+      )
+    }
     const giver = {}
     return {
       put: (key, body, crc32c, onlyNew) => {
@@ -178,6 +199,11 @@ export class SimulatedBucket {
     const sum = crc32cOfRope(ropeOf(bytes), 0, bytes.length)
     if (sum !== crc32c) throw new TidelogError('STORE_BUSY', `${key}: the bytes do not match their checksum`)
     if (onlyNew && this.objects.has(key)) return 'exists'
+    // Several processes may try for such a name, also after the object was deleted.
+    if (onlyNew) {
+      this.#contents.delete(key)
+      this.#givers.delete(key)
+    }
     const known = this.#contents.get(key)
     if (known !== undefined && known !== sum) this.#hooks.onMisuse?.(`${key} was given to two contents`)
     this.#contents.set(key, sum)
@@ -249,10 +275,7 @@ export class SimulatedBucket {
   }
 }
 
-interface Request<T> {
-  readonly kind: string
-  readonly key: string
-  readonly bytes: number
+interface Request<T> extends StoreRequest {
   readonly run: () => T
   /** Of requests that may be done long after their answer was given up. */
   readonly late?: () => unknown

@@ -4,7 +4,7 @@
  * without any one disk, and so could the metadata quorum. Which segments there are comes from the metadata; which node has them does not.
  */
 
-import { fenceQuorumOf, isGivenUp, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { fenceQuorumOf, isGivenUp, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { viewCluster, viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import type { NodesCluster } from './cluster.ts'
@@ -95,6 +95,8 @@ export class Health {
     const watermarks = engines.map(engine => engine.topicById(partition.topicId)?.partitions[partition.index])
     const end = segment.end ?? Math.max(0, ...watermarks.map(one => one?.highWatermark ?? 0))
     if (segment.state === 'deleting' || isGivenUp(segment) || end <= Math.max(segment.base, logStart)) return null
+    // It needs no disk. The scenarios that wipe disks judge that.
+    if (isStored(segment)) return null
     if (segment.sealReason === 'compaction' && segment.bytes === 0) return null
     const path = pathOfSegment(partition, segment)
     // No node can know of corruption before it has read the file.

@@ -35,6 +35,8 @@ export interface Wishes {
   readonly trims?: boolean
   /** The role of each node that the cluster begins with, from node 1 on. Left out for three or five with both. */
   readonly roles?: (prng: Prng) => readonly NodeRole[]
+  /** In place of what is drawn. */
+  readonly tuning?: (prng: Prng) => Partial<NodeTuning>
   /** Left out to draw one. */
   readonly transactionTimeoutMs?: number
 }
@@ -70,6 +72,7 @@ export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
       ...(hasStrict ? shortJournal : {}),
       ...(hasEverything ? fewerCalls(prng) : {}),
       ...(hasStore ? { archive: drawArchive(prng) } : {}),
+      ...wishes.tuning?.(prng),
     },
     // Short journals are written more than once: the slowest disks would not get through with what comes.
     slowness: prng.pick(hasStrict || hasEverything ? [1, 1, 2, 5] : [1, 1, 5, 20]),

@@ -1,5 +1,7 @@
 /** Whole nodes under faults, each kind alone and all together. */
+
 import { balanceScenarios } from './balance-scenarios.ts'
+import { disklessScenarios } from './diskless/scenarios.ts'
 import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { joinScenarios } from './joins/scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
@@ -79,6 +81,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...[transactions, compaction, oneAway],
   ...operatorScenarios,
   ...lossScenarios,
+  ...disklessScenarios,
   ...balanceScenarios,
   ...joinScenarios,
   ...rackScenarios,

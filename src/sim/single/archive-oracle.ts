@@ -9,7 +9,7 @@
  */
 
 import { ropeOf } from '../../base/rope.ts'
-import { archivedEnd, isArchived, isGivenUp, partitionKey, type Segment } from '../../chain/segment.ts'
+import { archivedEnd, isArchived, isGivenUp, isStored, partitionKey, type Segment } from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
@@ -94,6 +94,8 @@ export class ArchiveOracle {
         segment.replicas.length === 0 &&
         segment.end !== segment.base &&
         !isGivenUp(segment) &&
+        // Its cache copy may go at any time: the journal has its records until a stored trim says otherwise.
+        !isStored(segment) &&
         !this.#restored.has(segment.id)
       if (isReleased) this.#checkReleased(segment, name, newest)
     }

@@ -452,7 +452,7 @@ export const mutants: readonly Mutant[] = [
     name: 'a restore does not look whether somebody else claims the same era',
     scenario: 'two-restores',
     seedsMax: 40,
-    bug: edit('objects/restoring.ts', 'return !isContested(', 'return era > 0 || !isContested('),
+    bug: edit('objects/restore/restoring.ts', 'return !isContested(', 'return era > 0 || !isContested('),
   },
   {
     name: 'files go without a look whether their objects are still there',

@@ -194,7 +194,11 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
     compaction: tuning.compaction ?? { ...compactionSettings, isOn: false },
     ...(tuning.archive === undefined ? {} : { archive: tuning.archive }),
     producerIdExpirationMs: dayMs,
-    topicSettings: configs => topicSettings(defaults, configs),
+    topicSettings: configs =>
+      topicSettings(
+        defaults,
+        tuning.isStoredByDefault === true ? new Map([['tidelog.flush', 'store'], ...configs]) : configs,
+      ),
   }
 }
 

@@ -7,7 +7,7 @@ import type { Disk } from '../../io/disk.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
-import { restoreDisk } from '../../objects/restoring.ts'
+import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { askAgain } from '../../objects/retry.ts'
 
 interface RestoreParts {

@@ -41,6 +41,8 @@ export interface NodeTuning {
   readonly compaction?: CompactionSettings
   /** Of runs with an object store. */
   readonly archive?: ArchiveSettings
+  /** The broker's default of `tidelog.flush` is `store`. */
+  readonly isStoredByDefault?: boolean
 }
 
 export interface Crowd {

@@ -244,7 +244,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('archived', 'condemns objects that are still named', 1, [
-    meta('archived-segments.ts', 'for (const kept of objectsOf(id, now.slice(first, nowEnd))) lost.delete(kept)', '{}'),
+    meta('archived-segments.ts', 'for (const kept of objectsOf(id, now)) lost.delete(kept)', '{}'),
   ]),
   planted('archived', 'keeps copies that were released', 1, [
     chain(

@@ -1,5 +1,5 @@
 import type { Prng } from '../../../base/prng.ts'
-import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
+import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather, type StoreWeather } from '../../fakes/object-store.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Overrides, Scenario, Simulation } from '../simulation.ts'
@@ -96,6 +96,7 @@ export function withStore(prng: Prng): Overrides {
 
 function drawArchive(prng: Prng): ArchiveSettings {
   return {
+    ...archiveSettings,
     taskIntervalMs: prng.pick([5, 50, 300]),
     copyBytesPerSecond: Number.POSITIVE_INFINITY,
     fetchBytesPerSecond: Number.POSITIVE_INFINITY,

@@ -6,26 +6,28 @@
  *
  * Cut off anywhere it leaves a claim that nobody uses, and a directory without identity; the next one begins anew.
  */
-import { TidelogError } from '../base/errors.ts'
-import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../base/ids.ts'
-import { emptyRope } from '../base/rope.ts'
-import { partitionKey } from '../chain/segment.ts'
-import { diskless } from '../cluster/commands.ts'
-import { type NodeIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
-import { skippedBetween } from '../cluster/lives.ts'
-import type { Metadata } from '../cluster/metadata.ts'
-import { decodeMetadata, encodeMetadata, metadataFile, toFile } from '../cluster/snapshot.ts'
-import { type Clock, sleep } from '../io/clock.ts'
-import type { ObjectStore } from '../io/object-store.ts'
-import { saveWhole } from '../log/whole-file.ts'
-import { type ClusterId, claimKey } from './keys.ts'
-import { listMetadata } from './metadata-folder.ts'
-import { isAfter, listLogAfter, replayLog } from './metadata-log.ts'
-import { type ClusterCopy, decodeClusterCopy } from './metadata-snapshot.ts'
-import { type Kept, restoredIncarnation, restoredMetadata, type TopicLoss } from './restore.ts'
-import { isLost, type RestoreIo } from './restore-io.ts'
-import { type CopyKey, type Found, isContested, newestEra, standingOf } from './store-ownership.ts'
-import { takeInAll } from './taking-in.ts'
+
+import { TidelogError } from '../../base/errors.ts'
+import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
+import { emptyRope } from '../../base/rope.ts'
+import { partitionKey } from '../../chain/segment.ts'
+import { diskless } from '../../cluster/commands.ts'
+import { type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import { skippedBetween } from '../../cluster/lives.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import { decodeMetadata, encodeMetadata, metadataFile, toFile } from '../../cluster/snapshot.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { saveWhole } from '../../log/whole-file.ts'
+import { takeInJournals } from '../journal/restore-journals.ts'
+import { type ClusterId, claimKey } from '../keys.ts'
+import { listMetadata } from '../metadata-folder.ts'
+import { isAfter, listLogAfter, replayLog } from '../metadata-log.ts'
+import { type ClusterCopy, decodeClusterCopy } from '../metadata-snapshot.ts'
+import { type Kept, restoredIncarnation, restoredMetadata, type TopicLoss } from '../restore.ts'
+import { isLost, type RestoreIo } from '../restore-io.ts'
+import { type CopyKey, type Found, isContested, newestEra, standingOf } from '../store-ownership.ts'
+import { takeInAll } from '../taking-in.ts'
 
 export interface Restored {
   readonly nodeId: NodeId
@@ -43,7 +45,9 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   // No life has this incarnation: the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
   let names = 0
-  const kept = await takeInAll({ ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }, state)
+  const taking = { ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }
+  await takeInJournals(taking, state)
+  const kept = await takeInAll(taking, state)
   const { metadata, incarnation, topics } = restoredMetadata(state, {
     ...self,
     era,

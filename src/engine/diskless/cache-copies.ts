@@ -1,0 +1,58 @@
+/** What becomes of this node's cache copies of stored segments: sealed ones are uploaded, and uploaded ones go when they are old or in the way. */
+import { isArchived, isInJournal } from '../../chain/segment.ts'
+import type { JournalSegment } from '../../cluster/journals.ts'
+import { decided } from '../tiering/parts.ts'
+import type { Upload } from '../tiering/upload-queue.ts'
+import type { DisklessParts } from './parts.ts'
+
+/** Thin partitions never fill the cache, and each copy has two files. */
+const keptMs = 3_600_000
+const releasesMax = 64
+/** Of the largest open segments, at each look while the disk is short of space. */
+const rollsMax = 8
+
+export function dueUploads({ node, copies }: DisklessParts, segments: readonly JournalSegment[]): Upload[] {
+  const { topics } = node().metadata
+  return segments.flatMap(({ partition, segment }) => {
+    const isDue = segment.state === 'sealed' && isInJournal(segment) && copies.find(segment.id)?.copy.isFlushed === true
+    return isDue ? { topic: topics.get(partition.topicId)?.name ?? '', partition, segment: segment.id } : []
+  })
+}
+
+export const cachedBytes = ({ copies }: DisklessParts, { segment }: JournalSegment): number =>
+  copies.find(segment.id)?.copy.bytes ?? 0
+
+/** `segments`: those of this node's journal, the oldest first. Resolves to whether more are due. */
+export async function evict(parts: DisklessParts, segments: readonly JournalSegment[]): Promise<boolean> {
+  const { node, nodeId, settings, clock, copies } = parts
+  const isShort = node().roomOf(nodeId) !== 'lasting'
+  let bytes = segments.reduce((sum, one) => sum + cachedBytes(parts, one), 0)
+  const due: JournalSegment[] = []
+  for (const one of segments) {
+    const { id, state, replicas, createdAtMs } = one.segment
+    if (state !== 'sealed' || replicas.length === 0 || !isArchived(one.segment)) continue
+    const isUseless = copies.find(id)?.copy.progress.suspect !== false || clock.nowMs() - createdAtMs > keptMs
+    if (!isShort && !isUseless && bytes <= settings.cacheBytes) continue
+    bytes -= cachedBytes(parts, one)
+    due.push(one)
+  }
+  if (isShort) rollLargest(parts, segments)
+  // A command names the partition's version, so one goes for each partition at a time.
+  const first = [...Map.groupBy(due, ({ partition }) => node().metadata.partition(partition))].slice(0, releasesMax)
+  const releases = first.map(([record, [one]]) => {
+    if (record === null || one === undefined) return null
+    const about = { topicId: one.partition.topicId, partition: one.partition.index, version: record.version }
+    return decided(parts, { do: 'releaseCopies', ...about, segment: one.segment.id })
+  })
+  const outcomes = await Promise.all(releases)
+  return due.length > first.length && outcomes.some(outcome => outcome?.ok === true)
+}
+
+function rollLargest(parts: DisklessParts, segments: readonly JournalSegment[]): void {
+  const open = segments.filter(one => one.segment.state === 'open' && cachedBytes(parts, one) >= rolledBytesMin)
+  open.sort((a, b) => cachedBytes(parts, b) - cachedBytes(parts, a))
+  for (const { partition } of open.slice(0, rollsMax)) parts.node().partitions.roll(partition, 'size')
+}
+
+/** A smaller one frees too little to be worth an object and a record in the metadata. */
+const rolledBytesMin = 1 << 20

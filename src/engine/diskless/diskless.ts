@@ -1,0 +1,221 @@
+/**
+ * What this node does for topics with `tidelog.flush=store` (docs/internals/diskless.md): it writes its journal, uploads and evicts its cache
+ * copies, and takes over closed journals. Each has a file beside this one. Without a journal in the cluster nothing here runs.
+ */
+
+import type { SegmentId } from '../../base/ids.ts'
+import { InvariantViolation } from '../../base/invariant.ts'
+import type { Rope } from '../../base/rope.ts'
+import type { Batch } from '../../chain/messages.ts'
+import type { PartitionId } from '../../chain/segment.ts'
+import type { JournalSegment } from '../../cluster/journals.ts'
+import type { Timer } from '../../io/clock.ts'
+import { isStoreError } from '../../io/object-store.ts'
+import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { CacheWatcher } from '../../node/stored-copies.ts'
+import { whyNotAtomic } from '../../objects/journal/only-new.ts'
+import { isClosed } from '../tiering/lifetime.ts'
+import { Uploader, type UploadHooks } from '../tiering/uploader.ts'
+import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
+import { type Admittance, JournalWriter } from './journal-writer.ts'
+import type { DisklessParts } from './parts.ts'
+import { Takeovers } from './takeovers.ts'
+
+export interface DisklessFigures {
+  /** Appended, and not acknowledged yet. */
+  readonly waitingBytes: number
+  /** In the journal's numbered objects. */
+  readonly journalBytes: number
+  readonly cacheBytes: number
+  readonly closedJournals: number
+  readonly takeovers: number
+}
+
+const lookMsMax = 1000
+/** Producers have waited so long: health says so. */
+const warnMs = 10_000
+/** A disk that stays full cannot finish the cache copies that are to be uploaded. A takeover needs none. */
+const fullMsMax = 30_000
+const drainMsMax = 2000
+
+export class Diskless implements CacheWatcher {
+  readonly #parts: DisklessParts
+  readonly #takeovers: Takeovers
+  readonly #uploader: Uploader
+  readonly #opened = new WeakMap<SegmentCopy, { readonly journal: number; readonly applied: number }>()
+  readonly #waiters = new Set<() => void>()
+  readonly #work = new Map<string, Promise<void>>()
+  #writer: JournalWriter | null = null
+  #timer: Timer | null = null
+  #isStarted = false
+  #hadRoomMs = 0
+  #trial: Promise<string | null> | null = null
+
+  constructor(parts: DisklessParts, hooks: UploadHooks) {
+    this.#parts = parts
+    this.#takeovers = new Takeovers(parts)
+    const cached = {
+      due: () => dueUploads(parts, this.#segments()),
+      onFailed: (segment: SegmentId, why: string) => this.#writer?.close(`segment ${segment} ${why}`),
+    }
+    this.#uploader = new Uploader({ ...parts, storeFor: () => parts.storeFor('journal') }, { ...hooks, cached })
+  }
+
+  /** The node is registered. */
+  start(): void {
+    this.#isStarted = true
+    this.changed()
+  }
+
+  /** The metadata has changed. */
+  changed(): void {
+    if (!this.#isStarted) return
+    const { records } = this.#parts.node().metadata.journals
+    let closed = 0
+    for (const { state } of records.values()) if (state === 'closed') closed++
+    if (closed > this.#takeovers.count) this.#lookIn(0)
+  }
+
+  get isWaiting(): boolean {
+    return (this.#writer?.waitingBytes ?? 0) > 0
+  }
+
+  /** Before a graceful stop: batches with acks=0 get into the store too. */
+  async drain(): Promise<void> {
+    const { clock, life } = this.#parts
+    const untilMs = clock.monotonicMs() + drainMsMax
+    while (this.isWaiting && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
+  }
+
+  /** After the end of `life`. */
+  async close(): Promise<void> {
+    this.#isStarted = false
+    this.#timer?.cancel()
+    this.#writer?.stop()
+    await Promise.all(this.#work.values())
+  }
+
+  /** Why no topic can be a stored one; null where one can. A cluster that has a journal has tried its store before. */
+  async whyUnfit(): Promise<string | null> {
+    const { node, storeFor, random } = this.#parts
+    if (node().metadata.journals.records.size > 0) return null
+    this.#trial ??= whyNotAtomic(storeFor('journal'), `check/${Buffer.from(random.bytes(8)).toString('hex')}/`)
+    try {
+      return await this.#trial
+    } catch (error) {
+      this.#trial = null
+      if (isStoreError(error) || isClosed(error))
+        return `the object store cannot be tested: ${(error as Error).message}`
+      throw error
+    }
+  }
+
+  // ── appends
+
+  opened(partition: PartitionId, copy: SegmentCopy): void {
+    const { partitions, metadata } = this.#parts.node()
+    const journal = partitions.segmentRecord(partition, copy.id)?.journal
+    if (journal !== undefined) this.#opened.set(copy, { journal, applied: metadata.applied })
+  }
+
+  appended(copy: SegmentCopy, batch: Batch, bytes: Rope): void {
+    const opened = this.#opened.get(copy)
+    if (opened !== undefined) this.#writerOf(opened.journal)?.append(copy.id, batch, bytes, opened.applied)
+  }
+
+  /** Whether a batch for a segment of this journal may be appended now. */
+  admits(journal: number, bytes: number): Admittance {
+    return this.#writer?.id === journal ? this.#writer.admits(bytes) : 'take'
+  }
+
+  /** Calls back when `admits` may say something else. */
+  onRoom(waiter: () => void): () => void {
+    this.#waiters.add(waiter)
+    return () => this.#waiters.delete(waiter)
+  }
+
+  /** A node has one open journal at a time. */
+  #writerOf(id: number): JournalWriter | null {
+    if (this.#writer?.id === id) return this.#writer
+    const journal = this.#parts.node().metadata.journals.records.get(id)
+    const store = journal?.state === 'open' ? this.#parts.storeOf(journal) : null
+    if (journal === undefined || store === null) return null
+    this.#writer?.stop()
+    this.#writer = new JournalWriter(this.#parts, journal, store, () => {
+      for (const waiter of this.#waiters) waiter()
+    })
+    this.#hadRoomMs = this.#parts.clock.monotonicMs()
+    if (this.#timer === null) this.#lookIn(lookMsMax)
+    return this.#writer
+  }
+
+  // ── for operators
+
+  get figures(): DisklessFigures {
+    return {
+      waitingBytes: this.#writer?.waitingBytes ?? 0,
+      journalBytes: this.#writer?.gatherer.untrimmedBytes ?? 0,
+      cacheBytes: this.#segments().reduce((sum, one) => sum + cachedBytes(this.#parts, one), 0),
+      closedJournals: this.#takeovers.count,
+      takeovers: this.#takeovers.completed,
+    }
+  }
+
+  /** Why stored topics take no records here; null while they do. */
+  get warning(): string | null {
+    const isStill = (this.#writer?.stillMs ?? 0) >= warnMs
+    return this.#takeovers.problem ?? (isStill ? 'topics with tidelog.flush=store wait for the object store' : null)
+  }
+
+  // ── in the background
+
+  #segments(): JournalSegment[] {
+    return this.#writer === null ? [] : this.#parts.node().metadata.journals.segmentsOf(this.#writer.id)
+  }
+
+  #lookIn(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#parts.clock.setTimer(Math.min(delayMs, this.#parts.settings.taskIntervalMs), () => {
+      this.#timer = null
+      if (this.#parts.node().isOver || this.#parts.life.isOver) return
+      this.#takeovers.look()
+      this.#lookAtOwn()
+      if (this.#writer !== null || this.#takeovers.count > 0) this.#lookIn(lookMsMax)
+    })
+  }
+
+  #lookAtOwn(): void {
+    const { node, nodeId, clock } = this.#parts
+    const writer = this.#writer
+    if (writer === null) return
+    if (node().metadata.journals.records.get(writer.id)?.state !== 'open') {
+      writer.stop()
+      this.#writer = null
+      return
+    }
+    writer.look()
+    if (node().roomOf(nodeId) !== 'none') this.#hadRoomMs = clock.monotonicMs()
+    else if (clock.monotonicMs() - this.#hadRoomMs > fullMsMax) writer.close('the disk is full')
+    this.#run('uploads', () => this.#uploader.look())
+    this.#run('eviction', async () => {
+      while (await evict(this.#parts, this.#segments()));
+    })
+  }
+
+  /** One run of a task at a time. */
+  #run(name: string, task: () => Promise<void>): void {
+    if (this.#work.has(name)) return
+    const { fail, report } = this.#parts
+    const failed = (error: unknown) => {
+      if (error instanceof InvariantViolation) fail(error)
+      else if (!isClosed(error))
+        report({ event: 'archive problem', what: `${name} of stored segments: ${String(error)}` })
+    }
+    this.#work.set(
+      name,
+      task()
+        .catch(failed)
+        .finally(() => this.#work.delete(name)),
+    )
+  }
+}

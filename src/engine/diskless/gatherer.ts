@@ -1,0 +1,249 @@
+/**
+ * Keeps what a takeover has to read of this node's journal short:
+ *
+ *     committed stretches, out of the cache copies ──► put as a shared object ──► trimJournal ──► stored ──► delete what was trimmed
+ *
+ * A shared object is let go when each of its segments is uploaded whole. Segments that keep the oldest one too long are rolled for that.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { commitAsWriter } from '../../chain/queries.ts'
+import { isInJournal } from '../../chain/segment.ts'
+import { sharedObjectsMax } from '../../cluster/journal-changes.ts'
+import type { JournalSegment } from '../../cluster/journals.ts'
+import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { endOf } from '../../log/read.ts'
+import { type CommitOf, type Gathered, JournalLedger } from '../../objects/journal/ledger.ts'
+import type { SentObject } from '../../objects/journal/queue.ts'
+import { putShared, SharedObjectWriter } from '../../objects/journal/shared-object.ts'
+import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
+import { askAgain } from '../../objects/retry.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import { decided } from '../tiering/parts.ts'
+import { type DisklessParts, whenStored } from './parts.ts'
+
+export interface GathererHooks {
+  readonly isStopped: () => boolean
+  readonly onTrimmed: () => void
+  /** The journal cannot go on. */
+  readonly onError: (error: unknown) => void
+}
+
+interface Shared {
+  readonly ref: ObjectRef
+  readonly segments: readonly SegmentId[]
+}
+
+/** The rest of `sharedObjectsMax` fills while the rolled segments are uploaded. */
+const rollFromCount = 48
+const rollsMax = 256
+const pieceBytes = 2 << 20
+/** Then the event loop gets a turn. */
+const stretchesPerTurn = 200
+const retryMs = 1000
+const keysMax = 1000
+
+export class Gatherer {
+  readonly #parts: DisklessParts
+  readonly #journal: number
+  readonly #journalStore: ObjectStore
+  readonly #hooks: GathererHooks
+  readonly #ledger = new JournalLedger()
+  /** As the journal's record has them. */
+  #shared: readonly Shared[] = []
+  #from = 0
+  /** Since when an acknowledged object waits to be gathered. */
+  #sinceMs: number | null = null
+  #isWorking = false
+
+  constructor(parts: DisklessParts, journal: number, journalStore: ObjectStore, hooks: GathererHooks) {
+    this.#parts = parts
+    this.#journal = journal
+    this.#journalStore = journalStore
+    this.#hooks = hooks
+  }
+
+  get untrimmedBytes(): number {
+    return this.#ledger.untrimmedBytes
+  }
+
+  /** The journal is as long as it may be: producers wait. */
+  get isBehind(): boolean {
+    return this.#ledger.untrimmedBytes >= 2 * this.#parts.settings.sharedBytes
+  }
+
+  acknowledged(object: SentObject): void {
+    this.#sinceMs ??= this.#parts.clock.monotonicMs()
+    this.#ledger.acknowledged(object)
+    this.#ledger.settle(this.#commitOf)
+    if (this.#isDue) this.#work()
+  }
+
+  look(): void {
+    this.#ledger.settle(this.#commitOf)
+    this.#rollOldest()
+    if (this.#isDue || this.#needed().length < this.#shared.length) this.#work()
+  }
+
+  get #isDue(): boolean {
+    const { clock, settings } = this.#parts
+    if (this.#sinceMs === null || this.#shared.length >= sharedObjectsMax) return false
+    return (
+      this.#ledger.ungatheredBytes >= settings.sharedBytes || clock.monotonicMs() - this.#sinceMs >= settings.sharedMs
+    )
+  }
+
+  readonly #commitOf: CommitOf = id => {
+    const segment = this.#pending(id)?.segment
+    if (segment?.end !== null) return { end: segment?.end ?? -1, isFinal: true }
+    const { chain } = this.#parts.node()
+    return { end: (chain && commitAsWriter(chain, id)) ?? segment.base, isFinal: false }
+  }
+
+  /** Null where it is uploaded, or deleted. */
+  #pending(id: SegmentId): JournalSegment | null {
+    const { metadata } = this.#parts.node()
+    const found = metadata.journals.segment(this.#journal, id)
+    return found !== undefined && isInJournal(found.segment) && metadata.partition(found.partition) !== null
+      ? found
+      : null
+  }
+
+  #needed(): Shared[] {
+    return this.#shared.filter(({ segments }) => segments.some(id => this.#pending(id) !== null))
+  }
+
+  #rollOldest(): void {
+    const { partitions } = this.#parts.node()
+    const overdue = this.#shared.slice(0, Math.max(this.#shared.length - rollFromCount + 1, 0))
+    let left = rollsMax
+    for (const id of new Set(overdue.flatMap(({ segments }) => segments))) {
+      const found = this.#pending(id)
+      if (found?.segment.state === 'open' && partitions.roll(found.partition, 'age') && --left === 0) return
+    }
+  }
+
+  #work(): void {
+    if (this.#isWorking || this.#hooks.isStopped()) return
+    this.#isWorking = true
+    this.#gatherAndTrim().then(() => {
+      this.#isWorking = false
+      if (this.#isDue && this.#ledger.ungatheredBytes >= this.#parts.settings.sharedBytes) this.#work()
+    }, this.#hooks.onError)
+  }
+
+  async #gatherAndTrim(): Promise<void> {
+    let from = this.#from
+    const added: Shared[] = []
+    if (this.#isDue) {
+      const gathered = this.#ledger.gather(id => this.#pending(id) !== null)
+      from = gathered.from
+      this.#sinceMs = gathered.isAll ? null : this.#parts.clock.monotonicMs()
+      added.push(...(await this.#put(gathered.stretches)))
+    }
+    const shared = [...this.#needed(), ...added]
+    const dropped = this.#shared.filter(one => !shared.includes(one))
+    if (from === this.#from && added.length + dropped.length === 0) return
+    await this.#trim(from, shared)
+    // The newest of the trimmed objects stays. It shows a node with outdated metadata that those before it were there.
+    const numbers = Array.from({ length: from - this.#from }, (_, i) => this.#from + i - 1).filter(one => one >= 0)
+    this.#shared = shared
+    this.#from = from
+    this.#ledger.trimmed(from)
+    this.#hooks.onTrimmed()
+    this.#delete(numbers, dropped).catch(this.#hooks.onError)
+  }
+
+  async #put(stretches: readonly Gathered[]): Promise<Shared[]> {
+    const { clusterId, nextName, storeFor, life } = this.#parts
+    const writer = new SharedObjectWriter(clusterId, this.#journal, nextName())
+    for (const [i, stretch] of stretches.entries()) {
+      const batches = await this.#read(stretch)
+      const found = this.#pending(stretch.segment)
+      if (found !== null) writer.add(found.partition, found.segment, { ...stretch, batches })
+      if ((i + 1) % stretchesPerTurn === 0) await this.#pause(0)
+    }
+    if (writer.isEmpty) return []
+    const object = writer.finish()
+    life.check()
+    await askAgain(
+      () => putShared(storeFor('journal'), object),
+      waitMs => this.#pause(Math.min(waitMs, retryMs)),
+    )
+    return [{ ref: object.ref, segments: object.stretches.map(({ segment }) => segment) }]
+  }
+
+  /** Less than the stretch where the cache copy is gone or corrupt. That is an error only if the segment still needs the journal. */
+  async #read({ segment, base, end }: Gathered): Promise<Buffer[]> {
+    const batches: Buffer[] = []
+    for (let from = base; from < end; ) {
+      const found = this.#parts.copies.find(segment)
+      if (found === undefined) break
+      const read = await found.log.readCopy(found.copy, { from, bytesMax: pieceBytes, minOne: true }, end)
+      const piece = Buffer.concat(read.records.chunks)
+      read.release?.()
+      if (piece.length === 0) break
+      batches.push(piece)
+      from = endOfBatches(piece)
+      if (from < end) await this.#pause(0)
+    }
+    return batches
+  }
+
+  /** The record's version tells whether a request without a response was applied, and keeps a late one from being applied. */
+  async #trim(from: number, shared: readonly Shared[]): Promise<void> {
+    const record = () => this.#parts.node().metadata.journals.records.get(this.#journal)
+    const version = record()?.version ?? 0
+    const refs = shared.map(({ ref }) => ref)
+    while (record()?.version !== version + 1) {
+      if (record()?.state !== 'open') throw new TidelogError('CLOSED', 'the journal is closed')
+      const outcome = await decided(this.#parts, {
+        do: 'trimJournal',
+        journal: this.#journal,
+        version,
+        from,
+        shared: refs,
+      })
+      if (outcome?.ok !== true) await this.#pause(retryMs)
+    }
+  }
+
+  /** What is not deleted here goes with the journal's folders. */
+  async #delete(numbers: readonly number[], shared: readonly Shared[]): Promise<void> {
+    const { clusterId, storeFor } = this.#parts
+    await whenStored(this.#parts)
+    const numbered = numbers.map(number => journalObjectKey(clusterId, this.#journal, number))
+    await this.#remove(this.#journalStore, numbered)
+    await this.#remove(
+      storeFor('delete'),
+      shared.map(({ ref }) => sharedObjectKey(clusterId, ref)),
+    )
+  }
+
+  async #remove(store: ObjectStore, keys: readonly string[]): Promise<void> {
+    for (let from = 0; from < keys.length; from += keysMax) {
+      let left: readonly string[] = keys.slice(from, from + keysMax)
+      for (let attempt = 0; attempt < removalsMax && left.length > 0; attempt++) {
+        if (attempt > 0) await this.#pause(retryMs << attempt)
+        const asked = left
+        left = await store.remove(asked).catch(error => {
+          if (isStoreError(error)) return asked
+          throw error
+        })
+      }
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await this.#parts.life.sleep(ms)
+    if (this.#hooks.isStopped()) throw new TidelogError('CLOSED', 'the journal is closed')
+  }
+}
+
+const removalsMax = 6
+
+function endOfBatches(batches: Buffer): Offset {
+  let header = readBatchHeader(batches)
+  for (let at = header.bytes; at < batches.length; at += header.bytes) header = readBatchHeader(batches, at)
+  return endOf(header)
+}

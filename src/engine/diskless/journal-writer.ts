@@ -1,0 +1,215 @@
+/**
+ * Writes this node's open journal: takes the batches of its stored segments, puts them as numbered objects, and tells the chain what the store
+ * has. `objects/journal/queue.ts` decides what goes when; `gatherer.ts` keeps the journal short.
+ *
+ * Whatever goes wrong for good, the journal is closed. The takeover then sorts it out from the store alone.
+ */
+
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { InvariantViolation } from '../../base/invariant.ts'
+import type { Rope } from '../../base/rope.ts'
+import type { Batch } from '../../chain/messages.ts'
+import { sequenced } from '../../chain/replica.ts'
+import type { Journal } from '../../cluster/journals.ts'
+import type { Timer } from '../../io/clock.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
+import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-object.ts'
+import { JournalQueue, type SentObject } from '../../objects/journal/queue.ts'
+import { hasBody } from '../../objects/journal/shared-object.ts'
+import { journalObjectKey } from '../../objects/keys.ts'
+import { askAgain } from '../../objects/retry.ts'
+import { isClosed } from '../tiering/lifetime.ts'
+import { decided } from '../tiering/parts.ts'
+import { Gatherer } from './gatherer.ts'
+import type { DisklessParts } from './parts.ts'
+
+/** `refuse`: the store has stood still, and requests that wait for it must not use up the memory of those that do not. */
+export type Admittance = 'take' | 'wait' | 'refuse'
+
+interface OpenSegment {
+  /** Behind its newest batch. */
+  readonly producers: ProducerTable
+  /** How far the journal has it. */
+  end: Offset
+  /** Until the metadata entry that opened it is stored: the bytes in the journal that wait for that. Null afterwards. */
+  heldBytes: number | null
+  cancelWait: () => void
+}
+
+/** Appended and not acknowledged. */
+const windowBytesMax = 64 << 20
+const stalledMs = 3000
+const retryMsMax = 1000
+
+export class JournalWriter {
+  readonly id: number
+  readonly gatherer: Gatherer
+  readonly #parts: DisklessParts
+  readonly #journal: Journal
+  readonly #store: ObjectStore
+  readonly #onRoom: () => void
+  readonly #queue: JournalQueue
+  readonly #segments = new Map<SegmentId, OpenSegment>()
+  #heldBytes = 0
+  #timer: { readonly timer: Timer; readonly dueMs: number } | null = null
+  /** When batches were last acknowledged, or began to wait. */
+  #progressMs = 0
+  #isStopped = false
+
+  constructor(parts: DisklessParts, journal: Journal, store: ObjectStore, onRoom: () => void) {
+    this.id = journal.id
+    this.#parts = parts
+    this.#journal = journal
+    this.#store = store
+    this.#onRoom = onRoom
+    this.#queue = new JournalQueue({ objectBytes: parts.settings.journalObjectBytes, ackMs: parts.settings.ackMs })
+    this.gatherer = new Gatherer(parts, journal.id, store, {
+      isStopped: () => this.#isStopped,
+      onTrimmed: () => this.#progress(),
+      onError: error => this.#failed(error),
+    })
+  }
+
+  /** Appended and not acknowledged. */
+  get waitingBytes(): number {
+    return this.#queue.bytes + this.#heldBytes
+  }
+
+  /** For how long batches have waited without any being acknowledged. */
+  get stillMs(): number {
+    const isWaiting = this.waitingBytes > 0 || this.gatherer.isBehind
+    return isWaiting ? this.#parts.clock.monotonicMs() - this.#progressMs : 0
+  }
+
+  admits(bytes: number): Admittance {
+    const { waitingBytes } = this
+    const windowBytes = Math.min(windowBytesMax, this.#parts.copies.stuckBytesMax)
+    if (!this.gatherer.isBehind && (waitingBytes === 0 || waitingBytes + bytes <= windowBytes)) return 'take'
+    return this.stillMs >= stalledMs ? 'refuse' : 'wait'
+  }
+
+  /** `openedAt`: the metadata had the segment when it had applied so many commands. */
+  append(id: SegmentId, batch: Batch, cached: Rope, openedAt: number): void {
+    if (this.#isStopped) return
+    const { clock, node } = this.#parts
+    if (this.waitingBytes === 0) this.#progressMs = clock.monotonicMs()
+    const known = this.#segments.get(id)
+    const atBase = known === undefined ? (node().chain?.segments.get(id)?.producersAtBase ?? null) : null
+    const { producers } = known ?? this.#begin(id, batch.base, tableOf(atBase ?? []), openedAt)
+    const { base, end, producerId } = batch
+    noteBatch(producers, sequenced(batch), base, end, clock.nowMs(), batch.transaction ?? null)
+    // A copy, as the log cache uses its memory again while a put that timed out may still be sending.
+    const bytes = Buffer.concat(cached.chunks)
+    this.#queue.add({ segment: id, base, end, bytes, producer: producers.get(producerId) ?? null, atBase })
+    this.#schedule()
+  }
+
+  /** A restore from before the entry that opened a segment would not know it. So it acknowledges nothing until that entry is stored. */
+  #begin(id: SegmentId, base: Offset, producers: ProducerTable, openedAt: number): OpenSegment {
+    const segment: OpenSegment = { producers, end: base, heldBytes: 0, cancelWait: () => {} }
+    this.#segments.set(id, segment)
+    segment.cancelWait = this.#parts.node().stored.when(openedAt, () => {
+      const { heldBytes } = segment
+      segment.heldBytes = null
+      if (heldBytes === null || heldBytes === 0) return
+      this.#heldBytes -= heldBytes
+      this.#parts.node().partitions.journaled(id, segment.end)
+      this.#progress()
+    })
+    return segment
+  }
+
+  /** Forgets the segments that have ended. */
+  look(): void {
+    const { journals } = this.#parts.node().metadata
+    for (const [id, segment] of this.#segments) {
+      if (journals.segment(this.id, id)?.segment.end === null) continue
+      segment.cancelWait()
+      this.#heldBytes -= segment.heldBytes ?? 0
+      this.#segments.delete(id)
+    }
+    this.gatherer.look()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.timer.cancel()
+    for (const segment of this.#segments.values()) segment.cancelWait()
+  }
+
+  /** Acknowledges nothing more, and has the journal taken over. */
+  close(why: string): void {
+    if (this.#isStopped) return
+    this.stop()
+    const { node, life, report } = this.#parts
+    const isOpen = () => node().metadata.journals.records.get(this.id)?.state === 'open' && !node().isOver
+    if (isOpen()) report({ event: 'archive problem', what: `this node closes its journal ${this.id}: ${why}` })
+    const closing = async () => {
+      while (isOpen()) {
+        const outcome = await decided(this.#parts, { do: 'closeJournal', journal: this.id })
+        if (outcome?.ok !== true) await life.sleep(retryMsMax)
+      }
+    }
+    closing().catch(error => this.#failed(error))
+  }
+
+  /** By a timer also where an object is due at once: the batches of one request then share it. */
+  #schedule(): void {
+    const { dueMs } = this.#queue
+    if (dueMs === null || this.#isStopped || dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return
+    const { clock } = this.#parts
+    this.#timer?.timer.cancel()
+    const timer = clock.setTimer(Math.max(dueMs - clock.monotonicMs(), 0), () => {
+      this.#timer = null
+      const object = this.#queue.take(Math.max(clock.monotonicMs(), dueMs))
+      if (object !== null) this.#put(object).catch(error => this.#failed(error))
+      this.#schedule()
+    })
+    this.#timer = { timer, dueMs }
+  }
+
+  async #put(object: SentObject): Promise<void> {
+    const { clusterId, life } = this.#parts
+    const key = journalObjectKey(clusterId, this.id, object.number)
+    const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
+    // After a lost response the number is taken by this very object.
+    const put = async () =>
+      (await this.#store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(this.#store, key, body))
+    const isStored = await askAgain(put, async waitMs => {
+      await life.sleep(Math.min(waitMs, retryMsMax))
+      if (this.#isStopped) throw new TidelogError('CLOSED', 'the journal is closed')
+    })
+    if (!isStored) this.close('another node has sealed it')
+    if (this.#isStopped) return
+    for (const acknowledged of this.#queue.stored(object.number)) this.#acknowledge(acknowledged)
+    this.#schedule()
+  }
+
+  #acknowledge(object: SentObject): void {
+    for (const { segment: id, end, batches } of object.parts) {
+      const segment = this.#segments.get(id)
+      if (segment === undefined) continue
+      segment.end = end
+      if (segment.heldBytes === null) this.#parts.node().partitions.journaled(id, end)
+      else {
+        segment.heldBytes += bytesOf(batches)
+        this.#heldBytes += bytesOf(batches)
+      }
+    }
+    this.gatherer.acknowledged(object)
+    if (this.#heldBytes === 0) this.#progress()
+  }
+
+  #progress(): void {
+    this.#progressMs = this.#parts.clock.monotonicMs()
+    this.#onRoom()
+  }
+
+  #failed(error: unknown): void {
+    if (isClosed(error)) return
+    if (error instanceof InvariantViolation) this.#parts.fail(error)
+    else this.close(error instanceof Error ? error.message : String(error))
+  }
+}

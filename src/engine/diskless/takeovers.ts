@@ -1,0 +1,150 @@
+/**
+ * Has closed journals taken in (`objects/journal/takeover.ts`). No order is needed: every node ranks the live nodes for a journal in the same
+ * way, the first begins at once, and each other one when those before it have had their time.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { InvariantViolation } from '../../base/invariant.ts'
+import type { PartitionId } from '../../chain/segment.ts'
+import { addPlacement, placeNext } from '../../cluster/control/placement.ts'
+import type { Journal } from '../../cluster/journals.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import type { JournalStore } from '../../objects/journal/sealing.ts'
+import { pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
+import { askAgain } from '../../objects/retry.ts'
+import { isClosed } from '../tiering/lifetime.ts'
+import { decided } from '../tiering/parts.ts'
+import { type DisklessParts, whenStored } from './parts.ts'
+
+interface Watched {
+  /** When it was found closed, or the latest attempt here ended. */
+  sinceMs: number
+  isUnderWay: boolean
+  /** Why that attempt failed. */
+  problem: string | null
+  toldMs: number
+}
+
+const turnMs = 5000
+/** Each holds a part of its journal in memory. */
+const underWayMax = 2
+/** A request is repeated until the wait would be longer; then the takeover begins anew, in this node's turn. */
+const retryMsMax = 1600
+const tellAgainMs = 60_000
+
+export class Takeovers {
+  completed = 0
+  readonly #parts: DisklessParts
+  readonly #watched = new Map<number, Watched>()
+
+  constructor(parts: DisklessParts) {
+    this.#parts = parts
+  }
+
+  /** Closed journals whose segments wait. */
+  get count(): number {
+    return this.#watched.size
+  }
+
+  get problem(): string | null {
+    return [...this.#watched.values()].find(({ problem }) => problem !== null)?.problem ?? null
+  }
+
+  look(): void {
+    const { node, clock, storeOf } = this.#parts
+    const { records } = node().metadata.journals
+    const nowMs = clock.monotonicMs()
+    for (const id of this.#watched.keys()) if (records.get(id)?.state !== 'closed') this.#watched.delete(id)
+    let underWay = [...this.#watched.values()].filter(one => one.isUnderWay).length
+    for (const journal of records.values()) {
+      if (journal.state !== 'closed') continue
+      const fresh = { sinceMs: nowMs, isUnderWay: false, problem: null, toldMs: Number.NEGATIVE_INFINITY }
+      const watched = this.#watched.get(journal.id) ?? fresh
+      this.#watched.set(journal.id, watched)
+      const store = storeOf(journal)
+      if (store === null || watched.isUnderWay || underWay >= underWayMax) continue
+      const turns = this.#rank(journal) + (watched.problem === null ? 0 : 0.2)
+      if (nowMs - watched.sinceMs < turns * turnMs) continue
+      underWay++
+      void this.#attempt(journal, store, watched)
+    }
+  }
+
+  /** The journal's own node first, if it is back; the others in a circle, so that the journals of several nodes go to several. */
+  #rank({ nodeId: owner }: Journal): number {
+    const { node, nodeId } = this.#parts
+    const place = (id: NodeId) => (id - owner) >>> 0
+    const up = [...node().metadata.nodes].filter(([, { isUp }]) => isUp)
+    return up.filter(([id]) => place(id) < place(nodeId)).length
+  }
+
+  async #attempt(journal: Journal, store: ObjectStore, watched: Watched): Promise<void> {
+    const { clock, node, report, fail } = this.#parts
+    watched.isUnderWay = true
+    try {
+      await this.#takeOver(journal, store)
+      watched.problem = null
+    } catch (error) {
+      if (error instanceof InvariantViolation) fail(error)
+      // Another node may have finished, and deleted what this one was reading.
+      if (isClosed(error) || node().metadata.journals.records.get(journal.id)?.state !== 'closed') return
+      watched.problem = `the stored partitions of node ${journal.nodeId} wait for the takeover of its journal: ${(error as Error).message}`
+      if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
+      watched.toldMs = clock.monotonicMs()
+      report({ event: 'archive problem', what: watched.problem })
+    } finally {
+      watched.isUnderWay = false
+      watched.sinceMs = clock.monotonicMs()
+    }
+  }
+
+  async #takeOver(journal: Journal, journalStore: ObjectStore): Promise<void> {
+    const { clusterId, storeFor, nextName, node, clock, logs, report } = this.#parts
+    const pending = pendingSegments(node().metadata, journal.id)
+    // Readers and retrying producers are shown what is taken in, so a restore must find these segments too.
+    const stored = whenStored(this.#parts)
+    stored.catch(() => {})
+    const losses: string[] = []
+    const onLoss = (what: string) => {
+      losses.push(what)
+      const advice = 'put the object back, or start a node with --accept-data-loss to continue without its records'
+      if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
+    }
+    const stores = { store: this.#patient(storeFor('journal')), journalStore: this.#patient(journalStore) }
+    const taken = await takeOverJournal({ clusterId, ...stores, nextName, onLoss }, journal, pending)
+    await stored
+    let count = 0
+    for (const command of takeInCommands(journal.id, taken, clock.nowMs(), this.#placer())) {
+      const outcome = await decided(this.#parts, command)
+      if (outcome?.ok !== true) throw new TidelogError('REFUSED', outcome?.message ?? 'the controller does not respond')
+      count += outcome.value
+    }
+    if (count === 0) return
+    this.completed++
+    const what = `took over the journal of node ${journal.nodeId}, with ${count} segments`
+    if (losses.length === 0) report({ event: 'archive', what })
+    else report({ event: 'archive problem', what: `${what}; records are lost: ${losses.slice(0, 10).join('; ')}` })
+  }
+
+  #placer() {
+    const loads = new Map(this.#parts.node().metadata.loads)
+    return (partition: PartitionId) => {
+      const { metadata, isStaying: isLive, roomOf } = this.#parts.node()
+      const next = placeNext({ metadata, isLive, roomOf, loads, partition, avoid: [], reason: 'recovery' })
+      if (next !== null) addPlacement(loads, next)
+      return next
+    }
+  }
+
+  #patient(store: ObjectStore): JournalStore {
+    const ask = <T>(request: () => Promise<T>) =>
+      askAgain(request, (waitMs, error) =>
+        waitMs > retryMsMax ? Promise.reject(error) : this.#parts.life.sleep(waitMs),
+      )
+    return {
+      put: (...args) => ask(() => store.put(...args)),
+      get: (...args) => ask(() => store.get(...args)),
+      list: (...args) => ask(() => store.list(...args)),
+    }
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * A numbered object of a journal, and the seal that ends a journal (docs/formats/objects.md). Only a takeover reads these objects, and it reads
+ * them whole, so their directory is short and one checksum covers all batches.
+ */
+import { crc32c, joinCrc32c } from '../../base/crc32c.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { type Rope, ropeOf } from '../../base/rope.ts'
+import type { Journal } from '../../cluster/journals.ts'
+import { offset, segmentId } from '../../cluster/record-tables.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { producerTable, toProducers } from '../../log/producer-table.ts'
+import type { ProducerState } from '../../log/producers.ts'
+import { decodeSound } from '../../log/whole-file.ts'
+import { array, bool, int32, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
+import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
+import { loadEnd } from '../directory.ts'
+import type { ClusterId } from '../keys.ts'
+import { encodeFooter, encodeHeader, objectHeaderBytes, readFooter } from '../object-format.ts'
+
+const journalDirectory = message({
+  name: 'JournalDirectory',
+  versions: [0, 0],
+  ...onDisk,
+  body: {
+    journal: int64,
+    number: int64,
+    /** The store had confirmed every object below this number when this one was made. */
+    storedBelow: int64,
+    /** CRC-32C over the batches of all parts. */
+    crc: uint32,
+    parts: array(
+      struct({
+        segment: segmentId,
+        base: offset,
+        end: offset,
+        length: int32,
+        producers: array(producerTable),
+        knowsProducers: bool,
+      }),
+    ),
+  },
+})
+
+/** Consecutive batches of one segment. */
+export interface JournalPart {
+  readonly segment: SegmentId
+  readonly base: Offset
+  readonly end: Offset
+  /** Whole batches in each. */
+  readonly batches: readonly Buffer[]
+  /** As of `end`: those that wrote in this part, or with `knowsProducers` all of the partition. */
+  readonly producers: readonly ProducerState[]
+  readonly knowsProducers: boolean
+}
+
+export interface JournalObject {
+  readonly number: number
+  readonly storedBelow: number
+  readonly parts: readonly JournalPart[]
+}
+
+export interface Encoded {
+  readonly body: Rope
+  readonly crc32c: number
+}
+
+type Owner = Pick<Journal, 'id' | 'nodeId' | 'incarnation'>
+
+export const bytesOf = (batches: readonly Buffer[]): number => batches.reduce((sum, { length }) => sum + length, 0)
+
+export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object: JournalObject): Encoded {
+  const { number, storedBelow } = object
+  const header = encodeHeader({ kind: 'j', clusterId, name: { ...journal, number } })
+  const batches = Buffer.concat(object.parts.flatMap(part => part.batches))
+  const parts = object.parts.map(part => ({ ...part, length: bytesOf(part.batches) }))
+  const crc = crc32c(batches)
+  const directory = encodeRecord(journalDirectory, { journal: journal.id, number, storedBelow, crc, parts })
+  const footer = encodeFooter('j', objectHeaderBytes + batches.length, directory)
+  const sum = crc32c(footer, crc32c(directory, joinCrc32c(crc32c(header), crc, batches.length)))
+  return { body: ropeOf(header, batches, directory, footer), crc32c: sum }
+}
+
+/** Every node makes the same bytes. */
+export function encodeSeal(clusterId: ClusterId, journal: Owner, number: number): Encoded {
+  const header = encodeHeader({ kind: 'seal', clusterId, name: { ...journal, number } })
+  return { body: ropeOf(header), crc32c: crc32c(header) }
+}
+
+/** Throws `CORRUPT` unless these are all bytes of that object of that journal. */
+export function decodeJournalObject(bytes: Buffer, key: string, journal: number, number: number): JournalObject {
+  const { from, length, checksum } = readFooter(bytes, bytes.length, key).directory
+  const record = bytes.subarray(from, from + length)
+  const directory = crc32c(record) === checksum ? decodeSound(journalDirectory, record, key, 0) : null
+  if (directory?.crc !== crc32c(bytes.subarray(objectHeaderBytes, from)))
+    throw new TidelogError('CORRUPT', `${key} does not match its checksums`)
+  if (directory.journal !== journal || directory.number !== number)
+    throw new TidelogError('CORRUPT', `${key} has the content of another object`)
+  let at = objectHeaderBytes
+  const parts = directory.parts.map(({ length, producers, ...part }) => {
+    at += length
+    return { ...part, batches: [bytes.subarray(at - length, at)], producers: toProducers(producers) }
+  })
+  return { number, storedBelow: directory.storedBelow, parts }
+}
+
+/** By the object's end alone. */
+export async function loadStoredBelow(store: Pick<ObjectStore, 'get'>, key: string): Promise<number> {
+  return decodeSound(journalDirectory, (await loadEnd(store, key)).directory, key, 0).storedBelow
+}

@@ -1,0 +1,163 @@
+/**
+ * A shared object: stretches of many segments of one journal (docs/formats/objects.md). Each stretch has its own directory right behind its
+ * blocks, so a reader of one partition fetches nothing of the others. The directory at the object's end lists the stretches for a takeover.
+ */
+
+import { crc32c, joinCrc32c } from '../../base/crc32c.ts'
+import { TidelogError } from '../../base/errors.ts'
+import { type Rope, ropeFrom } from '../../base/rope.ts'
+import type { PartitionId, Segment } from '../../chain/segment.ts'
+import { offset, segmentId } from '../../cluster/record-tables.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { decodeSound } from '../../log/whole-file.ts'
+import { array, type Body, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
+import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import { orNull } from '../coordinator-logs.ts'
+import { encodeSharedPart, loadEnd, sharedPartBytes } from '../directory.ts'
+import { type ClusterId, type ObjectName, type ObjectRef, sharedObjectKey, sharedRef } from '../keys.ts'
+import {
+  encodeFooter,
+  encodeHeader,
+  isEndOf,
+  objectHeaderBytes,
+  objectTailBytes,
+  PartitionObjectWriter,
+} from '../object-format.ts'
+import { bytesOf, type Encoded, type JournalPart } from './journal-object.ts'
+
+const sharedDirectory = message({
+  name: 'SharedDirectory',
+  versions: [0, 0],
+  ...onDisk,
+  body: {
+    stretches: array(
+      struct({
+        segment: segmentId,
+        base: offset,
+        end: offset,
+        position: int64,
+        length: int64,
+        crc: uint32,
+        maxTimestamp: int64,
+        /** As in a part. With the number of batches it can be joined to the checksum of the segment. */
+        checksum: uint32,
+        batches: int64,
+      }),
+    ),
+  },
+})
+
+export type Stretch = Body<typeof sharedDirectory>['stretches'][number]
+
+export interface SharedObject extends Encoded {
+  readonly ref: ObjectRef
+  readonly key: string
+  readonly stretches: readonly Stretch[]
+}
+
+/** Keeps the memory that it is given until the object is not needed any more. */
+export class SharedObjectWriter {
+  readonly #clusterId: ClusterId
+  readonly #journal: number
+  readonly #name: ObjectName
+  readonly #chunks: Buffer[] = []
+  readonly #stretches: Stretch[] = []
+  /** Short pieces, which are joined so that a put does not write thousands. */
+  #short: Buffer[] = []
+  #size = 0
+  #crc = 0
+
+  constructor(clusterId: ClusterId, journal: number, name: ObjectName) {
+    this.#clusterId = clusterId
+    this.#journal = journal
+    this.#name = name
+    this.#append(encodeHeader({ kind: 'b', clusterId, name }))
+  }
+
+  get isEmpty(): boolean {
+    return this.#stretches.length === 0
+  }
+
+  /** The batches have been checked against their checksums. */
+  add(partition: PartitionId, { id, leaderEpoch }: Pick<Segment, 'id' | 'leaderEpoch'>, content: JournalPart): void {
+    const { base, end, batches, producers, knowsProducers } = content
+    const writer = new PartitionObjectWriter(this.#clusterId, this.#name, { partition, id, leaderEpoch, base })
+    for (const some of batches) writer.add(some, 0)
+    const transactions = writer.scan.found
+    if (writer.end !== end || transactions === null)
+      throw new TidelogError('CORRUPT', `segment ${id} lacks batches between offsets ${base} and ${end}`)
+    const { part } = writer.finish({ producers, isAll: knowsProducers }, true, transactions)
+    const position = this.#size
+    const length = bytesOf(batches)
+    const blocks = part.blocks.map(block => ({ ...block, position: block.position - objectHeaderBytes + position }))
+    const { crc, maxTimestamp, checksum } = part
+    for (const some of batches) this.#keep(some)
+    this.#crc = joinCrc32c(this.#crc, crc, length)
+    this.#append(encodeSharedPart({ ...part, blocks }))
+    const count = batches.reduce((sum, some) => sum + countBatches(some), 0)
+    this.#stretches.push({ segment: id, base, end, position, length, crc, maxTimestamp, checksum, batches: count })
+  }
+
+  finish(): SharedObject {
+    // A reader asks for so much behind the blocks of any part.
+    this.#append(Buffer.alloc(sharedPartBytes))
+    const directory = encodeRecord(sharedDirectory, { stretches: this.#stretches })
+    const footer = encodeFooter('b', this.#size, directory)
+    this.#append(directory)
+    this.#append(footer)
+    this.#joinShort()
+    const ref = sharedRef(this.#journal, this.#name)
+    const key = sharedObjectKey(this.#clusterId, ref)
+    return { ref, key, body: ropeFrom(this.#chunks), crc32c: this.#crc, stretches: this.#stretches }
+  }
+
+  #append(bytes: Buffer): void {
+    this.#keep(bytes)
+    this.#crc = crc32c(bytes, this.#crc)
+  }
+
+  #keep(bytes: Buffer): void {
+    this.#size += bytes.length
+    const isShort = bytes.length < shortBytesMax
+    if (isShort) this.#short.push(bytes)
+    if (!isShort || this.#short.length === shortCountMax) this.#joinShort()
+    if (!isShort) this.#chunks.push(bytes)
+  }
+
+  #joinShort(): void {
+    if (this.#short.length > 0) this.#chunks.push(Buffer.concat(this.#short))
+    this.#short = []
+  }
+}
+
+const shortBytesMax = 16 * 1024
+const shortCountMax = 256
+const readBacksMax = 3
+
+function countBatches(batches: Buffer): number {
+  let count = 0
+  for (let at = 0; at < batches.length; at += readBatchHeader(batches, at).bytes) count++
+  return count
+}
+
+/** Puts it and reads its end back. Rejects with `STORE_UNKNOWN` where that differs, so that the caller tries again. */
+export async function putShared(store: Pick<ObjectStore, 'put' | 'get'>, object: SharedObject): Promise<void> {
+  const { key, body } = object
+  await store.put(key, body, object.crc32c, false)
+  if (!(await hasBody(store, key, body)))
+    throw new TidelogError('STORE_UNKNOWN', `${key} differs when it is read back from the object store`)
+}
+
+/** Whether the object ends as this body does. A response may be damaged, so one that differs is asked for again. */
+export async function hasBody(store: Pick<ObjectStore, 'get'>, key: string, body: Rope): Promise<boolean> {
+  for (let reads = 0; reads < readBacksMax; reads++) {
+    const found = await orNull(store.get(key, { last: objectTailBytes }))
+    if (found !== null && isEndOf(body, found)) return true
+  }
+  return false
+}
+
+export async function loadStretches(store: Pick<ObjectStore, 'get'>, key: string): Promise<readonly Stretch[]> {
+  return decodeSound(sharedDirectory, (await loadEnd(store, key)).directory, key, 0).stretches
+}

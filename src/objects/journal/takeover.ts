@@ -1,0 +1,225 @@
+/**
+ * Finds the records of a closed journal, and says what its segments come to:
+ *
+ *     seal ──► directories of the shared objects ──► numbered objects, put as more shared objects ──► `takeIn` commands
+ *
+ * Any node may do this, several at once, and again after any step. They all find the same ends, as nothing that they read changes while a
+ * segment is still to be taken in. The caller proposes the commands.
+ */
+import { joinCrc32c } from '../../base/crc32c.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { flattenRope } from '../../base/rope.ts'
+import { type ArchivedRange, isInJournal, type PartitionId, type Placement } from '../../chain/segment.ts'
+import type { CommandOf } from '../../cluster/commands.ts'
+import type { Journal, JournalSegment } from '../../cluster/journals.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import { batchUnsummedBytes } from '../../wire/record-batch.ts'
+import { type ClusterId, journalObjectKey, type ObjectName, type ObjectRef, sharedObjectKey } from '../keys.ts'
+import { isLost } from '../restore-io.ts'
+import { decodeJournalObject, type JournalObject, type JournalPart } from './journal-object.ts'
+import { type JournalStore, sealJournal } from './sealing.ts'
+import { loadStretches, putShared, SharedObjectWriter, type Stretch } from './shared-object.ts'
+
+export interface TakeoverIo {
+  readonly clusterId: ClusterId
+  /** The cluster's store, with the shared objects. Both stores repeat a request where that may help. */
+  readonly store: JournalStore
+  /** The store that the journal's record names. */
+  readonly journalStore: JournalStore
+  /** Never given before. */
+  readonly nextName: () => ObjectName
+  /** Told of acknowledged records that are gone. It throws unless an operator has accepted the loss. */
+  readonly onLoss: (what: string) => void
+}
+
+/** What was found of one segment, from its base on without a gap. */
+export interface TakenSegment extends JournalSegment {
+  readonly archive: ArchivedRange[]
+  bytes: number
+  maxTimestamp: number
+  checksum: number
+  /** Behind `archive`, and behind the parts that wait for the next shared object. */
+  end: Offset
+  /** Records may be missing. */
+  isCut: boolean
+}
+
+/** So much of the journal is held in memory, and then put as one shared object. */
+const heldBytesMax = 64 << 20
+const getsMax = 32
+const getsBytesMax = 32 << 20
+/** A store may damage a response. */
+const readsMax = 3
+
+export const pendingSegments = ({ journals }: Metadata, id: number): JournalSegment[] =>
+  journals.segmentsOf(id).filter(({ segment }) => isInJournal(segment))
+
+export async function takeOverJournal(
+  io: TakeoverIo,
+  journal: Journal,
+  pending: readonly JournalSegment[],
+): Promise<TakenSegment[]> {
+  let isDamaged = false
+  const onLoss = (what: string) => {
+    io.onLoss(what)
+    isDamaged = true
+  }
+  const orNull = <T>(read: () => Promise<T>) => readSound(read, onLoss)
+  const sizes = await sealJournal(io.journalStore, io.clusterId, journal, key => onLoss(`${key} is missing`))
+  const found = new Findings(io, journal.id, pending)
+  const shared = journal.shared.map(ref => orNull(() => loadStretches(io.store, sharedObjectKey(io.clusterId, ref))))
+  for (const [i, stretches] of (await Promise.all(shared)).entries())
+    found.noteShared(journal.shared[i] as ObjectRef, stretches ?? [])
+  const load = async ([number, length]: readonly [number, number]) => {
+    const key = journalObjectKey(io.clusterId, journal.id, number)
+    const { bytes } = await io.journalStore.get(key, { from: 0, length })
+    return decodeJournalObject(flattenRope(bytes), key, journal.id, number)
+  }
+  for (const group of groupsOf(sizes)) {
+    const objects = await Promise.all(group.map(one => orNull(() => load(one))))
+    for (const object of objects) if (object !== null) found.noteObject(object)
+    if (found.heldBytes >= heldBytesMax) await found.putHeld()
+  }
+  await found.putHeld()
+  for (const taken of found.all()) {
+    const { id, end } = taken.segment
+    if (end !== null && taken.end < end) taken.isCut = true
+    if (taken.isCut) io.onLoss(`segment ${id} lacks its records from offset ${taken.end} on`)
+    // What was lost may have been the newest records of any open segment.
+    if (end === null && isDamaged) taken.isCut = true
+  }
+  return found.all()
+}
+
+class Findings {
+  heldBytes = 0
+  readonly #io: TakeoverIo
+  readonly #journal: number
+  readonly #segments = new Map<SegmentId, TakenSegment>()
+  readonly #held = new Map<SegmentId, JournalPart[]>()
+
+  constructor(io: TakeoverIo, journal: number, pending: readonly JournalSegment[]) {
+    this.#io = io
+    this.#journal = journal
+    for (const one of pending) {
+      const nothing = { archive: [], bytes: 0, maxTimestamp: -1, checksum: 0, end: one.segment.base, isCut: false }
+      this.#segments.set(one.segment.id, { ...one, ...nothing })
+    }
+  }
+
+  all(): TakenSegment[] {
+    return [...this.#segments.values()]
+  }
+
+  noteShared(object: ObjectRef, stretches: readonly Stretch[]): void {
+    for (const stretch of stretches) if (this.#goesOn(stretch)) this.#addRange(object, stretch)
+  }
+
+  noteObject({ parts }: JournalObject): void {
+    for (const part of parts) {
+      if (!this.#goesOn(part)) continue
+      const held = this.#held.get(part.segment) ?? []
+      held.push(part)
+      this.#held.set(part.segment, held)
+      this.heldBytes += part.batches[0]?.length ?? 0
+    }
+  }
+
+  async putHeld(): Promise<void> {
+    if (this.#held.size === 0) return
+    const { clusterId, nextName, store } = this.#io
+    const writer = new SharedObjectWriter(clusterId, this.#journal, nextName())
+    for (const [id, parts] of this.#held) {
+      const { partition, segment } = this.#segments.get(id) as TakenSegment
+      writer.add(partition, segment, joined(parts))
+    }
+    this.#held.clear()
+    this.heldBytes = 0
+    const object = writer.finish()
+    await putShared(store, object)
+    for (const stretch of object.stretches) this.#addRange(object.ref, stretch)
+  }
+
+  /** A part may be in a shared object too. What lies behind the end of a sealed segment was not committed in it. */
+  #goesOn({ segment, base, end }: Pick<JournalPart, 'segment' | 'base' | 'end'>): boolean {
+    const taken = this.#segments.get(segment)
+    if (taken === undefined || end <= taken.end || end > (taken.segment.end ?? end)) return false
+    if (base !== taken.end) taken.isCut = true
+    if (taken.isCut) return false
+    taken.end = end
+    return true
+  }
+
+  #addRange(object: ObjectRef, stretch: Stretch): void {
+    const { segment, position, length, base, end, crc, maxTimestamp, checksum, batches } = stretch
+    const taken = this.#segments.get(segment) as TakenSegment
+    taken.archive.push({ object, position, length, base, end, crc, etag: '' })
+    taken.bytes += length
+    taken.maxTimestamp = Math.max(taken.maxTimestamp, maxTimestamp)
+    taken.checksum = joinCrc32c(taken.checksum, checksum, batches * batchUnsummedBytes)
+  }
+}
+
+function joined(parts: readonly JournalPart[]): JournalPart {
+  const producers = new Map(parts.flatMap(part => part.producers.map(state => [state.producerId, state] as const)))
+  const { end } = parts.at(-1) as JournalPart
+  const batches = parts.flatMap(part => part.batches)
+  return { ...(parts[0] as JournalPart), end, batches, producers: [...producers.values()] }
+}
+
+/** Objects that are fetched side by side. */
+function* groupsOf(sizes: ReadonlyMap<number, number>): Generator<(readonly [number, number])[]> {
+  let group: (readonly [number, number])[] = []
+  let bytes = 0
+  for (const entry of sizes) {
+    group.push(entry)
+    bytes += entry[1]
+    if (group.length < getsMax && bytes < getsBytesMax) continue
+    yield group
+    group = []
+    bytes = 0
+  }
+  yield group
+}
+
+/** Null where the object is gone or corrupt each time, and `onLoss` returns. */
+async function readSound<T>(read: () => Promise<T>, onLoss: (what: string) => void): Promise<T | null> {
+  for (let reads = 1; ; reads++) {
+    try {
+      return await read()
+    } catch (error) {
+      if (!isLost(error)) throw error
+      if (reads < readsMax) continue
+      onLoss(error.message)
+      return null
+    }
+  }
+}
+
+/** Roughly, as they are encoded. */
+const commandBytesMax = 512 * 1024
+const segmentBytes = 200
+const rangeBytes = 100
+
+/** `place` gives the next segment of a partition whose open segment is taken in; with null the controller opens it. */
+export function* takeInCommands(
+  journal: number,
+  all: readonly TakenSegment[],
+  nowMs: number,
+  place: (partition: PartitionId) => Placement | null,
+): Generator<CommandOf<'takeIn'>> {
+  let segments: CommandOf<'takeIn'>['segments'][number][] = []
+  let size = 0
+  for (const [i, { partition, segment, archive, bytes, maxTimestamp, checksum, isCut }] of all.entries()) {
+    const next = segment.end === null ? place(partition) : null
+    const where = { topicId: partition.topicId, partition: partition.index, segment: segment.id }
+    // A checksum of 0 stands for one that is not known.
+    const facts = { bytes, maxTimestamp, checksum: checksum || 1, isCut }
+    segments.push({ ...where, ...facts, archive, next: next === null ? [] : [next] })
+    size += segmentBytes + archive.length * rangeBytes
+    if (size < commandBytesMax && i < all.length - 1) continue
+    yield { do: 'takeIn', journal, segments, nowMs }
+    segments = []
+    size = 0
+  }
+}

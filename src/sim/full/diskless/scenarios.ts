@@ -1,0 +1,233 @@
+/** Whole nodes whose topics are stored ones, the internal topics too. No record may be lost, whatever happens to the disks. */
+import type { Prng } from '../../../base/prng.ts'
+import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
+import type { Journal } from '../../../cluster/journals.ts'
+import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { isUndecided } from '../../../engine/api/faults.ts'
+import { isSeal, journalFolder, parseJournalKey } from '../../../objects/keys.ts'
+import { restoreDisk } from '../../../objects/restore/restoring.ts'
+import { MemoryDisk } from '../../fakes/disk.ts'
+import { FileSystem } from '../../fakes/file-system.ts'
+import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../fakes/object-store.ts'
+import type { NodeTuning } from '../../single/tuning.ts'
+import { startLimitMs } from '../cluster.ts'
+import { anyFault } from '../faults.ts'
+import { type NodesRun, type NodesScenario, topicName } from '../run.ts'
+
+const takeoverLimitMs = 60_000
+
+/** Objects are small and frequent, so that a short run trims, rolls and evicts. */
+export function storedTuning(prng: Prng): Partial<NodeTuning> {
+  const archive = {
+    ...archiveSettings,
+    ...{ taskIntervalMs: 200, metadataMs: 300, blockCacheBytes: 1 << 20, scrubMs: Number.POSITIVE_INFINITY },
+    objectBytes: prng.pick([1000, 1 << 20]),
+    ackMs: prng.pick([10, 50, 100]),
+    journalObjectBytes: prng.pick([200, 8 << 20]),
+    sharedMs: prng.pick([0, 500, 3000]),
+    cacheBytes: prng.pick([0, 1 << 30]),
+  }
+  return { archive, isStoredByDefault: true }
+}
+
+const stored = { storeShare: 1, isUnhurried: true, transactionTimeoutMs: 4000, tuning: storedTuning }
+
+const bucketOf = (run: NodesRun) => run.bucket as SimulatedBucket
+
+const journalsOf = (run: NodesRun) => [...(run.metadata?.journals.records.values() ?? [])]
+
+const isJournalPut = ({ kind, key }: StoreRequest) => kind === 'put' && parseJournalKey(key)?.number != null
+
+/** The next put of a writer, before it has reached the store. Null if none comes. */
+async function nextPut(run: NodesRun): Promise<Journal | null> {
+  let found: Journal | null = null
+  bucketOf(run).intercept = request => {
+    const id =
+      isJournalPut(request) && !isSeal({ ...request, size: request.bytes }) && parseJournalKey(request.key)?.journal
+    found ??= journalsOf(run).find(one => one.id === id && one.state === 'open') ?? null
+    return null
+  }
+  await run.until(() => found !== null, 3000)
+  bucketOf(run).intercept = null
+  return found
+}
+
+/**
+ * The writer hears nothing of the other nodes, and its puts hang before or after they reach the store, some or all of them. It wakes up during
+ * the takeover, or when its folder has been cleaned. Clients reach it all the time.
+ */
+async function freezeWriter(run: NodesRun): Promise<void> {
+  const { prng } = run
+  const bucket = bucketOf(run)
+  const journal = await nextPut(run)
+  if (journal === null) return
+  const folder = journalFolder(run.clusterId, journal.id)
+  const woken = Promise.withResolvers<void>()
+  const share = prng.pick([0, 0.3, 1, 1])
+  bucket.intercept = request => {
+    const isOfWriter =
+      isJournalPut(request) && request.key.startsWith(folder) && !isSeal({ ...request, size: request.bytes })
+    return isOfWriter && prng.chance(share) ? { until: woken.promise, isAfter: prng.chance(0.3) } : null
+  }
+  run.count('frozen writers')
+  run.part([journal.nodeId])
+  const isTakenIn = () => (run.metadata?.journals.records.get(journal.id)?.state ?? 'taken in') === 'taken in'
+  const isCleaned = () =>
+    isTakenIn() &&
+    ![...bucket.objects].some(([key, { bytes }]) => key.startsWith(folder) && !isSeal({ key, size: bytes.length }))
+  if (prng.chance(0.3)) await run.pass(2500 * prng.float())
+  else if (await run.poll(isCleaned, 100, 8000)) run.count('writers woken after their folder was cleaned')
+  bucket.intercept = null
+  woken.resolve()
+  await run.pass(1500 * prng.float())
+  run.heal()
+}
+
+/** The node that takes over is killed after some of its requests; or these hang until a second node has begun. */
+async function disturbTakeover(run: NodesRun): Promise<void> {
+  const { prng } = run
+  const bucket = bucketOf(run)
+  const journal = await nextPut(run)
+  if (journal === null) return
+  await run.pass(60 * prng.float())
+  run.kill(journal.nodeId)
+  const woken = Promise.withResolvers<void>()
+  const hangs = prng.chance(0.5)
+  let left = prng.between(1, 9)
+  bucket.intercept = ({ key }) => {
+    const isOfTakeover = key.includes(`/j/${journal.id}/`) || key.includes(`/b/${journal.id}/`)
+    return isOfTakeover && --left === 0 && hangs ? { until: woken.promise, isAfter: prng.chance(0.5) } : null
+  }
+  const isReached = await run.until(() => left <= 0, 4000)
+  const taker = (journal.nodeId % run.nodeIds.length) + 1
+  if (isReached) run.count(hangs ? 'two takeovers at once' : 'takeovers killed')
+  if (isReached && !hangs) run.kill(taker)
+  await run.pass(hangs ? 5000 + 500 * prng.float() : 50)
+  bucket.intercept = null
+  woken.resolve()
+  run.start(journal.nodeId)
+  run.start(taker)
+}
+
+/** Its sealed segment is nowhere but in its journal, and the next writer may not have the producers yet. */
+async function killAfterMove(run: NodesRun): Promise<void> {
+  const partition = () => run.metadata?.topicNamed(topicName)?.partitions[0]?.chain.at(-1)
+  const before = partition()
+  const engine = run.machine(before?.writer ?? 1).life?.engine
+  const topicId = run.metadata?.topicNamed(topicName)?.id
+  if (before === undefined || engine == null || topicId === undefined) return
+  engine.node.partitions.roll({ topicId, index: 0 }, 'rotation')
+  if (await run.until(() => partition()?.writer !== before.writer, 2000)) run.count('writers killed after a move')
+  await run.pass(run.prng.pick([0, 300]) * run.prng.float())
+  await replaceDisk(run, before.writer)
+}
+
+async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
+  // The metadata quorum needs the other two.
+  const isWhole = () =>
+    run.engines.length === run.nodeIds.length && run.engines.every(one => one.quorum().voters.length === 3)
+  const isWiped = isWhole()
+  run.kill(nodeId)
+  if (isWiped) await run.format(nodeId, 'joins')
+  if (isWiped) run.count('disks wiped')
+  await run.until(() => run.metadata?.nodes.get(nodeId as Journal['nodeId'])?.isUp === false, 5000)
+  run.start(nodeId)
+  await run.until(() => run.machine(nodeId).life?.isServing === true, startLimitMs)
+  if (isWiped) await run.mustBeHealthy(nodeId)
+}
+
+async function switchFlush(run: NodesRun): Promise<void> {
+  const engine = run.engines[0]
+  const topic = run.metadata?.topicNamed(topicName)
+  if (engine === undefined || topic === undefined) return
+  const configs = new Map(topic.configs).set('tidelog.flush', topic.replication.flush === 'store' ? 'sync' : 'store')
+  run.count('changes of tidelog.flush')
+  run.spawn(() =>
+    engine.configureTopic(topic.id, topic.version, configs).catch(error => isUndecided(error) || Promise.reject(error)),
+  )
+  await run.pass(1000 * run.prng.float())
+}
+
+async function badWeather(run: NodesRun): Promise<void> {
+  const weather = { busy: 0.1, answerLost: 0.01, late: 0.01, flipped: 0.05, cut: 0.05, oldList: 0.3, shortPage: 0.3 }
+  bucketOf(run).weather = { ...fairWeather, ...weather }
+  await run.pass(500)
+  await anyFault(run)
+  await run.pass(1500)
+  bucketOf(run).heal()
+}
+
+/** All disks are lost at some moment, perhaps during another fault, and node 1 is restored from the store. */
+async function loseAllDisks(run: NodesRun): Promise<void> {
+  const { prng } = run
+  const bucket = bucketOf(run)
+  if (prng.chance(0.4)) {
+    run.kill(prng.pick(run.nodeIds))
+    await run.pass(2500 * prng.float())
+  }
+  // The metadata log lags behind the journals.
+  const slow = prng.chance(0.6)
+  bucket.intercept = ({ kind, key }) =>
+    slow && kind === 'put' && /\/[lm]\//.test(key) ? { until: new Promise(() => {}), isAfter: false } : null
+  await run.pass(slow ? 2500 * prng.float() : 0)
+  await run.next('acknowledged', 500)
+  for (const nodeId of run.nodeIds) run.kill(nodeId)
+  bucket.intercept = null
+  run.count('losses of all disks')
+  const files = new FileSystem()
+  const disk = new MemoryDisk({ files, prng: prng.fork() })
+  const warn = (message: string) => run.broken('loss in a restore', message)
+  const io = { store: bucket.connect(), disk, random: prng.fork(), nowMs: run.scheduler.wallMs, warn }
+  const restored = await run.complete(restoreDisk(io, run.clusterId, 1 as Journal['nodeId']), takeoverLimitMs)
+  if (run.isBroken) return
+  if (restored === null) return run.broken('no start', 'the restore does not end')
+  for (const { name, missing } of restored.value.topics) if (missing > 0) warn(`${name} lacks ${missing} records`)
+  run.forgetMetadata()
+  run.machine(1).adopt(files, (await loadIdentity(disk)) as NodeIdentity)
+  run.machine(1).hasJoined = false
+  for (const nodeId of run.nodeIds) if (nodeId !== 1) await run.format(nodeId, 'joins')
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+  await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
+}
+
+function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax = 6): NodesScenario['run'] {
+  return async run => {
+    for (let count = run.prng.between(2, countMax); count > 0 && !run.isBroken; count--) {
+      await run.pass(run.prng.pick([300, 1500]) * run.prng.float())
+      await run.prng.pick(faults)(run)
+      if (run.prng.chance(0.5)) await run.mustTake(takeoverLimitMs)
+    }
+  }
+}
+
+export const disklessScenarios: readonly NodesScenario[] = [
+  {
+    ...stored,
+    name: 'nodes-stored',
+    title:
+      'stored topics with all features, under all faults of nodes and of the store; the main topic changes to replicated and back',
+    hasEverything: true,
+    run: troubles([anyFault, anyFault, freezeWriter, disturbTakeover, killAfterMove, switchFlush, badWeather]),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-frozen',
+    title: 'the writer of a journal is frozen around its puts, and wakes up during or after the takeover',
+    run: troubles([freezeWriter], 4),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-takeovers',
+    title:
+      'takeovers are killed after any step or run twice; a writer loses its disk just after a move; with transactions',
+    hasTransactions: true,
+    run: troubles([disturbTakeover, killAfterMove], 4),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-wiped',
+    title: 'all disks are lost, and a restore has every acknowledged record and transaction',
+    hasTransactions: true,
+    run: troubles([loseAllDisks], 3),
+  },
+]
