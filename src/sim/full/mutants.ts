@@ -7,7 +7,7 @@ import { invariant } from '../../base/invariant.ts'
 import type { Found } from '../cores/mutants/mutants.ts'
 import type { Edit } from '../single/mutant-list.ts'
 import { copyMutated } from '../single/mutants.ts'
-import { joinMutants } from './joins/mutants.ts'
+import { joinMutants } from './join-mutants.ts'
 import { rackMutants } from './rack-mutants.ts'
 
 export interface NodesMutant {

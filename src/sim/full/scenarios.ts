@@ -3,7 +3,7 @@
 import { balanceScenarios } from './balance-scenarios.ts'
 import { disklessScenarios } from './diskless/scenarios.ts'
 import { anyFault, crash, part, slow, stop } from './faults.ts'
-import { joinScenarios } from './joins/scenarios.ts'
+import { joinScenarios } from './join-scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
 import { rackScenarios } from './rack-scenarios.ts'
