@@ -28,6 +28,13 @@ const ownClock: Edit = {
 }
 
 export const nodesMutants: readonly NodesMutant[] = [
+  {
+    name: 'keeps the files of cache copies at a start',
+    scenario: 'nodes-roles',
+    seedsMax: 20,
+    kinds: ['cache outlives a start'],
+    edits: [{ file: 'src/node/copies-on-disk.ts', find: 'await removeCacheFiles(found.store.io.disk)', replace: '' }],
+  },
   ...joinMutants,
   {
     name: 'counts a copy of a batch before it is synced',

@@ -5,6 +5,7 @@ import { corruptAllReplicas, corruptReplica } from './corruption.ts'
 import { anyFault, connectLate, cutAroundSeal, stop } from './faults.ts'
 import { fillDisk, grow, replaceDisks, skewClock } from './operator.ts'
 import { restoreFromBackups } from './restore.ts'
+import { roleScenarios } from './role-scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 
 const together = { hasEverything: true, storeShare: 0.6, fiveShare: 0.3 }
@@ -141,6 +142,7 @@ export const operatorScenarios: readonly NodesScenario[] = [
   skew,
   fullDisk,
   configs,
+  ...roleScenarios,
 ]
 
 const replaceOne = (run: NodesRun) => replaceDisks(run, [run.prng.pick(run.nodeIds)])
