@@ -74,7 +74,8 @@ const steady = story(
     const before = writersOf(stage)
     const busy = stage.everybody.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
     stage.promise(`${busy}` === '2,2,2', `the nodes serve ${busy} busy partitions`)
-    serve(30, index => (before[index] === hot && rates[index] === 0 ? 300_000 : 0))
+    // The partitions that came to the first node may not move again so soon.
+    serve(30, index => (before[index] === stage.allBut(hot)[0] && rates[index] === 0 ? 300_000 : 0))
     stage.promise(`${writersOf(stage)}` === `${before}`, 'partitions moved although no node was 10 % off the mean')
   },
 )
