@@ -70,8 +70,11 @@ const steady = story(
     // Four busy partitions on three nodes leave one with two; a fifth and a sixth make it even.
     rates[small] = 6_000_000
     rates[writersOf(stage).findIndex(writer => writer !== hot && writer !== cluster.writerOf(small))] = 6_000_000
+    const first = writersOf(stage)
     serve(12, () => 0)
     const before = writersOf(stage)
+    const moved = before.filter((writer, index) => writer !== first[index]).length
+    stage.promise(moved <= 4, `${moved} partitions moved, where two busy and two idle ones are enough`)
     const busy = stage.everybody.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
     stage.promise(`${busy}` === '2,2,2', `the nodes serve ${busy} busy partitions`)
     // The partitions that came to the first node may not move again so soon.
