@@ -20,6 +20,8 @@ const balance: NodesScenario = {
     if (!(await run.poll(isSettled, 100, 10_000)) || writersAt(nodeId) === 0) {
       return run.broken('no balance', `the nodes write ${run.nodeIds.map(writersAt)} partitions`)
     }
+    const hasLoads = () => run.engines.every(({ node }) => (node.load.status?.loads.length ?? 0) > 0)
+    if (!(await run.poll(hasLoads, 100, 5000))) return run.broken('no balance', 'a node knows of no traffic')
     for (const { name, partitions } of run.metadata?.topics.values() ?? []) {
       const moved = partitions.filter(({ chain }) => chain.at(-1)?.writer === nodeId).length
       if (name.startsWith('__') && moved > 0) run.count('coordinators moved', moved)
