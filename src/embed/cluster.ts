@@ -7,6 +7,7 @@
 
 import { TidelogError } from '../base/errors.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
+import type { DepartureRequest } from '../engine/api/departures.ts'
 import type { PartitionStore } from '../engine/api/storage.ts'
 import type { Engine } from '../engine/engine.ts'
 import { admit } from '../engine/joining/admission.ts'
@@ -189,6 +190,51 @@ export class TestCluster implements AsyncDisposable {
       return (member.broker !== null && this.#serving.every(isKnown) && hasItsVote) || null
     })
     return nodeId
+  }
+
+  /**
+   * Drains a broker and removes it for good, as `tidelog cluster drain --wait` and `remove` do. One that was killed is removed as dead.
+   * Throws `REFUSED` where too few brokers would be left for a topic, or records would be lost.
+   */
+  async remove(id: number): Promise<void> {
+    const member = this.#member(id)
+    const { nodeId } = member
+    const other = () => this.#serving.find(({ engine }) => engine.nodeId !== nodeId)?.engine
+    const change = (action: DepartureRequest['action']) =>
+      this.#until(`a majority of the brokers lets broker ${id} leave`, async () => {
+        const result = await (other() ?? member.broker?.engine)?.health.departures.change({ nodeId, action })
+        if (result === undefined || result.error === 'REQUEST_TIMED_OUT') return null
+        if (result.error !== 'NONE') throw new TidelogError('REFUSED', `Broker ${id} stays: ${result.message}.`)
+        return result
+      })
+    if (member.isRunning) {
+      await change('drain')
+      const drains = () => other()?.health.departures.drains() ?? []
+      await this.#until(
+        `broker ${id} is drained`,
+        () => drains().find(one => one.nodeId === nodeId && one.isRemovable) ?? null,
+      )
+      // Else it would end with an error when it hears of its removal.
+      await withWorkingSockets(() => this.#awake.during(() => member.stop()))
+    }
+    this.#members.delete(id)
+    try {
+      await this.#until(
+        `broker ${id} is down`,
+        () =>
+          other()
+            ?.nodes()
+            .find(one => one.nodeId === nodeId && !one.isUp) ?? null,
+      )
+      await change('remove dead')
+    } catch (error) {
+      this.#members.set(id, member)
+      throw error
+    }
+    await this.#until(
+      `all brokers know that broker ${id} has left`,
+      () => this.#serving.every(({ engine }) => engine.nodes().every(one => one.nodeId !== nodeId)) || null,
+    )
   }
 
   async #join(disk: MemoryDisk): Promise<NodeIdentity> {

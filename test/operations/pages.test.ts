@@ -51,6 +51,8 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
     'tidelog cluster recover ',
     'takes a cluster that has lost disks; test/clients/recover.test.ts has one',
   ],
+  ['docs/cluster.md', 'tidelog cluster drain ', 'takes more than three nodes; leave.test.ts has five'],
+  ['docs/cluster.md', 'tidelog cluster remove ', 'takes more than three nodes; leave.test.ts has five'],
   [
     'docs/cluster.md',
     'for host in ',

@@ -46,6 +46,7 @@ const workMax = 20_000
 const workOfOthers = 20
 /** A segment that is down to one replica waits for an absent node no longer than a restart of its process takes. */
 const lastReplicaWaitsMs = 10_000
+const drainWaitsMs = 500
 
 export interface Repairs extends CopyOrders {
   readonly queue: AuditQueue
@@ -53,6 +54,8 @@ export interface Repairs extends CopyOrders {
   readonly removals: Map<SegmentId, number>
   /** Since when nodes are not there. */
   readonly absences: Map<NodeId, number>
+  /** Since when this controller has seen nodes drain. */
+  readonly drains: Map<NodeId, number>
   /** When partitions that wait for something were last queued again. */
   retriedMs: number
   hasCopyEnded: boolean
@@ -74,7 +77,14 @@ interface Audit {
 
 export function createRepairs(): Repairs {
   const timing = { retriedMs: Number.NEGATIVE_INFINITY, hasCopyEnded: false }
-  return { ...createCopyOrders(), queue: new AuditQueue(), removals: new Map(), absences: new Map(), ...timing }
+  return {
+    ...createCopyOrders(),
+    queue: new AuditQueue(),
+    removals: new Map(),
+    absences: new Map(),
+    drains: new Map(),
+    ...timing,
+  }
 }
 
 export function repair(repairs: Repairs, settings: ControllerSettings, round: Round): void {
@@ -82,6 +92,7 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
   const { metadata, nowMs, spaceOf } = round
   relief.update(metadata.nodes.keys(), id => (mayStore(metadata.nodes.get(id)) && spaceOf?.(id)) || null, nowMs)
   noteAbsences(repairs, round)
+  noteDrains(repairs, round)
   queue.noteChanges(metadata, factsOf(repairs, settings, round))
   for (const [segment, askedMs] of removals) if (nowMs - askedMs >= settings.repeatMs) removals.delete(segment)
   if (nowMs - repairs.retriedMs >= settings.repeatMs) retryWaiting(repairs, nowMs)
@@ -95,10 +106,20 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
   queue.work(metadata, audit.budget, (id, record, from) => auditChain(audit, id, record, from))
   countLanes(repairs, round)
   const urgency = ({ reason, segment }: Need) => 2 * reasons.indexOf(reason) + +isArchived(segment)
-  const needs = audit.needs.sort(
+  let needs = audit.needs.sort(
     ({ need: a }, { need: b }) => urgency(a) - urgency(b) || a.sources.length - b.sources.length,
   )
+  if (isDrainNew(repairs, nowMs)) needs = needs.filter(({ need }) => need.reason !== 'drain')
   for (const { need, able } of needs) copy(repairs, settings, round, need, able)
+}
+
+/** A draining controller hands over at once, and its successor would order the same copies from other nodes. */
+const isDrainNew = ({ drains }: Repairs, nowMs: number) =>
+  [...drains.values()].some(sinceMs => nowMs - sinceMs < drainWaitsMs)
+
+function noteDrains({ drains }: Repairs, { metadata: { nodes }, nowMs }: Round): void {
+  for (const nodeId of drains.keys()) if (nodes.get(nodeId)?.state !== 'draining') drains.delete(nodeId)
+  for (const [nodeId, { state }] of nodes) if (state === 'draining' && !drains.has(nodeId)) drains.set(nodeId, nowMs)
 }
 
 function retryWaiting(repairs: Repairs, nowMs: number): void {

@@ -4,6 +4,7 @@ import { balanceScenarios } from './balance-scenarios.ts'
 import { disklessScenarios } from './diskless/scenarios.ts'
 import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { joinScenarios } from './join-scenarios.ts'
+import { leavingScenarios } from './leaving/scenarios.ts'
 import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
 import { rackScenarios } from './rack-scenarios.ts'
@@ -85,6 +86,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...balanceScenarios,
   ...joinScenarios,
   ...rackScenarios,
+  ...leavingScenarios,
 ]
 
 /** So many troubles, with some peace between them. */

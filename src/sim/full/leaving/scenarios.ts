@@ -83,28 +83,31 @@ const cost: NodesScenario = {
   run: async run => {
     await createHistory(run, 'history', 3)
     const leaving = run.shuffledNodeIds().slice(0, 2)
-    const copies = new Copies(run)
-    const beganMs = run.scheduler.nowMs
-    // At one node and together: until its own drain begins, a node rightly takes the other's replicas.
-    const { departures } = run.prng.pick(run.engines).health
-    for (const nodeId of leaving) run.spawn(() => departures.change({ nodeId: nodeId as NodeId, action: 'drain' }))
-    const watch = (isTrue: (nodeId: number) => boolean, limitMs: number) =>
-      run.until(() => {
-        copies.look()
-        const wrong = copies.made.find(({ to }) => leaving.includes(to))
-        if (wrong !== undefined)
-          run.broken('replica on a draining node', `segment ${wrong.segment.id}, node ${wrong.to}`)
-        return leaving.every(isTrue)
-      }, limitMs)
-    if (!(await watch(nodeId => !run.metadata?.loads.has(nodeId as NodeId), 5000)))
-      run.broken('slow drain', 'it still writes')
-    run.count('ms until a draining node writes nothing', Math.round(run.scheduler.nowMs - beganMs))
-    if (!(await watch(nodeId => isDrained(run, nodeId), startLimitMs))) run.broken('slow drain', 'it does not end')
-    const held = copies.outsideStore.reduce((sum, one) => sum + (leaving.includes(one.nodeId) ? one.bytes : 0), 0)
-    run.count('bytes on draining nodes', held)
-    run.count('bytes copied', copies.bytes)
-    if (copies.bytes > 1.05 * held) run.broken('needless copies', `${copies.bytes} bytes for ${held}`)
+    // One after the other: until its own drain begins, a node rightly takes the other's replicas.
+    for (const [at, nodeId] of leaving.entries()) await measureDrain(run, nodeId, leaving.slice(0, at + 1))
   },
+}
+
+async function measureDrain(run: NodesRun, nodeId: number, draining: readonly number[]): Promise<void> {
+  const copies = new Copies(run)
+  const beganMs = run.scheduler.nowMs
+  run.spawn(() => send(run, nodeId, 'drain'))
+  const watch = async (what: string, isTrue: () => boolean, limitMs: number) => {
+    const isSo = await run.until(() => {
+      copies.look()
+      const wrong = copies.made.find(({ to }) => draining.includes(to))
+      if (wrong !== undefined) run.broken('replica on a draining node', `segment ${wrong.segment.id}, node ${wrong.to}`)
+      return isTrue()
+    }, limitMs)
+    if (!isSo && !run.isBroken) run.broken('slow drain', `node ${nodeId} ${what}`)
+  }
+  await watch('still writes', () => !run.metadata?.loads.has(nodeId as NodeId), 5000)
+  run.count('ms until draining nodes write nothing', Math.round(run.scheduler.nowMs - beganMs))
+  await watch('is not drained', () => isDrained(run, nodeId), startLimitMs)
+  const held = copies.outsideStore.reduce((sum, one) => sum + (one.nodeId === nodeId ? one.bytes : 0), 0)
+  run.count('bytes on draining nodes', held)
+  run.count('bytes copied', copies.bytes)
+  if (copies.bytes > 1.05 * held) run.broken('needless copies', `${copies.bytes} bytes for ${held}`)
 }
 
 const reboot: NodesScenario = {

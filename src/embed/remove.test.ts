@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { startCluster } from './cluster.ts'
+
+it('remove() drains a running broker, removes a killed one, and refuses to leave too few', async () => {
+  await using cluster = await startCluster({ brokers: 5, onFatal: assert.ifError })
+  await cluster.createTopic('orders', { partitions: 5 })
+  await cluster.remove(1)
+  await cluster.kill(2)
+  await cluster.remove(2)
+  assert.equal(cluster.brokers.length, 3)
+  for (const partition of [0, 1, 2, 3, 4]) assert.ok((await cluster.writerOf('orders', partition)) > 2)
+  await assert.rejects(cluster.remove(3), {
+    code: 'REFUSED',
+    message: /only 2 nodes are left for the replicas of .*orders/,
+  })
+})
