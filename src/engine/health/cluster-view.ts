@@ -225,10 +225,12 @@ class Survey {
 
   /** `replicasDue`: a replication factor that the topic is about to be given. */
   add(topic: Topic, replicasDue: number): void {
+    // A stored topic has one writer, and needs no replica to outlive it.
+    const isStored = topic.settings.flush === 'store'
     for (const partition of topic.partitions) {
-      const wanted = Math.max(partition.redundancy.wanted, replicasDue)
+      const wanted = Math.max(partition.redundancy.wanted, isStored ? 0 : replicasDue)
       this.#addPartition(topic, partition, wanted)
-      if (wanted === 1 && this.#members.all > 1) this.#withOneReplica.add(topic.name)
+      if (wanted === 1 && !isStored && this.#members.all > 1) this.#withOneReplica.add(topic.name)
       const isOne = topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1
       if (isOne && wanted >= 3) this.#withMinInsyncOne.add(topic.name)
       if (this.#hasQuorumInOneRack(topic, partition)) this.#withQuorumInOneRack.add(topic.name)

@@ -11,6 +11,7 @@ import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { Overview } from '../../broker/gateway/overview.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
 import type { Storage, Topic, Traffic } from '../../engine/api/storage.ts'
+import type { DisklessFigures } from '../../engine/diskless/diskless.ts'
 import { type ClusterView, viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Archive } from '../../engine/tiering/tiering.ts'
 import { labelText } from './metric.ts'
@@ -46,6 +47,7 @@ export interface Snapshot {
   readonly storedBytes: number
   /** Null without an object store. */
   readonly archive: Archive | null
+  readonly diskless: DisklessFigures | null
   /** Over all partitions that this node tells of. */
   readonly archived: Archived | null
   readonly storePrices: StorePrices
@@ -92,6 +94,7 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
     partitionCount: countPartitions(all),
     storedBytes: await storedBytesOf(all),
     archive: engine.archive,
+    diskless: engine.diskless?.figures ?? null,
     archived: engine.archive === null ? null : await archivedOf(engine.archive, all, isToldHere, subject.clock.nowMs()),
     storePrices: overview.storePrices,
     topics,

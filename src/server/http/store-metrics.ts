@@ -91,6 +91,36 @@ export const storeMetrics: readonly Metric[] = [
     },
   },
   {
+    name: 'tidelog_store_unacknowledged_bytes',
+    type: 'gauge',
+    help: 'Bytes of topics with tidelog.flush=store that wait for the object store.',
+    tell: ({ diskless }) => diskless?.waitingBytes ?? [],
+  },
+  {
+    name: 'tidelog_store_journal_bytes',
+    type: 'gauge',
+    help: 'Bytes of this node’s journal in the object store that a takeover would read.',
+    tell: ({ diskless }) => diskless?.journalBytes ?? [],
+  },
+  {
+    name: 'tidelog_store_cache_bytes',
+    type: 'gauge',
+    help: 'Bytes of topics with tidelog.flush=store on this node’s disk.',
+    tell: ({ diskless }) => diskless?.cacheBytes ?? [],
+  },
+  {
+    name: 'tidelog_store_closed_journals',
+    type: 'gauge',
+    help: 'Journals in the object store that wait for a takeover. Their partitions have no leader.',
+    tell: ({ diskless }) => diskless?.closedJournals ?? [],
+  },
+  {
+    name: 'tidelog_store_takeovers_total',
+    type: 'counter',
+    help: 'Journals that this node has taken over.',
+    tell: ({ diskless }) => diskless?.takeovers ?? [],
+  },
+  {
     name: 'tidelog_archive_lag_bytes',
     type: 'gauge',
     help: 'Bytes of topics with remote.storage.enable that are not uploaded yet, including open segments.',

@@ -471,6 +471,8 @@ function interpret(
     errors.push(`${ofStore} needs the store of the cluster: add --store URL.`)
   const configs = readBrokerConfigs(places, errors)
   if (configs === null) return null
+  if (configs.topicDefaults.get('tidelog.flush')?.value === 'store' && !hasStore && errors.length === 0)
+    errors.push('tidelog.flush=store needs an object store: add --store URL.')
   const jaas = readJaasUsers(
     {
       settings: places.toReversed().flat(),

@@ -88,6 +88,8 @@ export class SimulatedBucket {
   clockAheadMs = 0
   /** Virtual milliseconds that a request takes at least, and at most beside slow ones. */
   latencyMs: readonly [number, number] = [1, 30]
+  /** It ignores "only if new", as some servers do. */
+  overwrites = false
   /** Sees every request as it is made, and may hold it. */
   intercept: ((request: StoreRequest) => Hold | null) | null = null
   readonly objects = new Map<string, StoredObject>()
@@ -198,7 +200,7 @@ export class SimulatedBucket {
   #put(key: string, bytes: Buffer, crc32c: number, onlyNew: boolean, giver: object): 'stored' | 'exists' {
     const sum = crc32cOfRope(ropeOf(bytes), 0, bytes.length)
     if (sum !== crc32c) throw new TidelogError('STORE_BUSY', `${key}: the bytes do not match their checksum`)
-    if (onlyNew && this.objects.has(key)) return 'exists'
+    if (onlyNew && !this.overwrites && this.objects.has(key)) return 'exists'
     // Several processes may try for such a name, also after the object was deleted.
     if (onlyNew) {
       this.#contents.delete(key)

@@ -1,4 +1,5 @@
 /** All scenarios, in the order in which a search takes them up. */
+
 import type { Scenario } from '../simulation.ts'
 import { archive } from './archive.ts'
 import { backup } from './backup.ts'
@@ -14,6 +15,7 @@ import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
 import { rot } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
+import { stored } from './stored.ts'
 import { text } from './text.ts'
 import { transactions } from './transactions.ts'
 import { twoRestores } from './two-restores.ts'
@@ -37,4 +39,5 @@ export const scenarios: readonly Scenario[] = [
   shortJournal,
   emptiedStore,
   oldNode,
+  stored,
 ]

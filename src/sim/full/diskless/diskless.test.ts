@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { NodeId, Offset } from '../../../base/ids.ts'
+import { flattenRope } from '../../../base/rope.ts'
+import type { Journal } from '../../../cluster/journals.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
+import { runNodes } from '../run.ts'
+import { Ground } from './ground.ts'
+import { disklessScenarios } from './scenarios.ts'
+
+const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
+
+async function valuesOf(ground: Ground, topic: string): Promise<string> {
+  let text = ''
+  for (let from = 0; from < (ground.partition(topic)?.highWatermark ?? 0); from++) {
+    const request = { from: from as Offset, bytesMax: 1, minOne: true }
+    const read = await ground.finish(Promise.resolve(ground.partition(topic)?.read(request)))
+    text += /<(\w)>/.exec(read === undefined ? '' : flattenRope(read.records).toString('latin1'))?.[1] ?? '?'
+  }
+  return text
+}
+
+test('a frozen writer acknowledges nothing that the takeover has not found', async () => {
+  const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')
+  assert.ok(scenario !== undefined)
+  const { anomalies, counts } = await runNodes({ seed: 2, scenario })
+  assert.deepEqual(anomalies, [])
+  assert.ok(counts.has('frozen writers'))
+})
+
+test('a store that is away during a takeover holds up the stored topic alone, and loses nothing', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await run.createTopic('replicated', 3, {})
+  await ground.createStored('stored', 1)
+  await ground.finish(ground.append('stored', 0, '<a>'))
+  bucket.trouble = 'STORE_BUSY'
+  run.kill(journalOf(ground).nodeId)
+  await run.pass(3000)
+  for (let minute = 0; minute < 5; minute++) {
+    assert.ok((await ground.finish(ground.append('replicated', minute % 3, 'goes on'))) < 100)
+    assert.equal(ground.partition('stored'), undefined)
+    await run.pass(60_000)
+  }
+  assert.ok(run.engines.every(({ archive }) => archive?.warning != null))
+  bucket.heal()
+  assert.ok((await ground.finish(ground.append('stored', 0, '<b>'))) < 8000)
+  assert.equal(await valuesOf(ground, 'stored'), 'ab')
+})
+
+test('batches that wait for the store fill a window and no more; then they are refused at once', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await run.createTopic('replicated', 3, {})
+  await ground.createStored('stored', 30)
+  bucket.trouble = 'silent'
+  const value = Buffer.alloc(200_000)
+  const outcomes: string[] = []
+  for (let i = 0; i < 60; i++) void ground.appendOnce('stored', i % 30, value).then(error => outcomes.push(error))
+  await run.pass(4000)
+  assert.deepEqual(new Set(outcomes), new Set(['KAFKA_STORAGE_ERROR']))
+  assert.ok(run.engines.every(({ diskless }) => (diskless?.figures.waitingBytes ?? 0) <= 1 << 20))
+  for (const index of [0, 1, 2]) assert.ok((await ground.finish(ground.append('replicated', index, value))) < 500)
+  bucket.heal()
+  await run.until(() => outcomes.length === 60, 20_000)
+  assert.equal(outcomes.filter(error => error === 'NONE').length, 15)
+})
+
+test('a takeover waits where an acknowledged object is missing, and names it', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  for (const value of ['<a>', '<b>', '<c>']) await ground.finish(ground.append('stored', 0, value))
+  const { id, nodeId } = journalOf(ground)
+  const key = journalObjectKey(run.clusterId, id, 1)
+  bucket.lose(key)
+  run.kill(nodeId)
+  await run.pass(4000)
+  assert.equal(ground.partition('stored'), undefined)
+  assert.ok(run.engines.some(({ archive }) => archive?.warning?.includes(`${key} is missing`)))
+  bucket.giveBack()
+  await ground.finish(ground.append('stored', 0, '<d>'))
+  assert.equal(await valuesOf(ground, 'stored'), 'abcd')
+})
+
+test('the journal stays short, the cache is evicted, and a deleted topic leaves nothing but seals', async () => {
+  using ground = await Ground.start({ sharedMs: 0, ackMs: 1, cacheBytes: 0, taskIntervalMs: 200, metadataMs: 500 })
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1, { 'file.delete.delay.ms': '0' })
+  for (let i = 0; i < 70; i++) {
+    await ground.finish(ground.append('stored', 0, `<${i % 10}>`))
+    await run.pass(300)
+  }
+  const ofJournals = () => [...bucket.objects].filter(([key]) => parseJournalKey(key) !== null)
+  const [first] = run.metadata?.topicNamed('stored')?.partitions[0]?.chain ?? []
+  assert.deepEqual([first?.state, first?.replicas, first?.archive[0]?.object[0]], ['sealed', [], 'p'])
+  assert.ok(ofJournals().length < 30, `${ofJournals().length} objects`)
+  const { nodeId } = journalOf(ground)
+  run.kill(nodeId)
+  await ground.finish(ground.append('stored', 0, '<x>'))
+  assert.equal(await valuesOf(ground, 'stored'), `${'0123456789'.repeat(7)}x`)
+  const engine = run.engines[0] as Engine
+  const writer = ground.partition('stored')?.leader as NodeId
+  await ground.finish(engine.deleteTopic(engine.topicByName('stored')?.id as never))
+  run.start(nodeId)
+  await run.pass(1000)
+  run.kill(writer)
+  await run.pass(8000)
+  assert.deepEqual(
+    ofJournals().map(([key, { bytes }]) => isSeal({ key, size: bytes.length })),
+    [true],
+  )
+  assert.equal(run.metadata?.journals.records.size, 0)
+})
+
+test('a store whose "only if new" is not atomic gets no stored topic, and the feature level stays', async () => {
+  using ground = await Ground.start()
+  ground.bucket.overwrites = true
+  const engine = ground.run.engines[0] as Engine
+  const configs = new Map([['tidelog.flush', 'store']])
+  const outcome = await ground.finish(engine.createTopic({ name: 'a', partitions: 1, replicationFactor: 1, configs }))
+  assert.equal(outcome.error, 'INVALID_CONFIG')
+  assert.match('message' in outcome ? String(outcome.message) : '', /does not put new objects atomically/)
+  assert.ok(engine.node.metadata.featureLevel < 11)
+})

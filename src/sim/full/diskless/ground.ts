@@ -1,0 +1,88 @@
+/** Three whole nodes with production's settings and a store as slow as S3, for tests and figures of stored topics in simulated time. */
+import assert from 'node:assert/strict'
+import { ropeOf } from '../../../base/rope.ts'
+import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
+import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.ts'
+import { buildBatch } from '../../../wire/build-batch.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
+import type { SimulatedBucket, StoreRequest } from '../../fakes/object-store.ts'
+import { NodesRun } from '../run.ts'
+
+/** Puts take 100 ms at the median and 400 ms at the 99th percentile, gets 40 ms, and both move 100 MB/s. */
+const putMs = 100
+const putSpread = Math.log(4) / 2.326
+const getMs = 40
+const bytesPerMs = 100_000
+
+export class Ground implements Disposable {
+  readonly run: NodesRun
+  readonly bucket: SimulatedBucket
+  readonly requests: StoreRequest[] = []
+
+  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number) {
+    const flush = { flushRunBytes: 4 << 20, flushRunBytesMax: 8 << 20, flushThinBytes: 65_536, flushIdleMs: 2000 }
+    const journal = { journalFileBytes: 1 << 20, journalBytes: 16 * cacheBytes, groupBytesMax: 2 << 20 }
+    const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs: 300_000, straightBytesMin: 0 }
+    const tuning = () => ({ ...flush, ...journal, ...rest, archive: { ...archiveSettings, ...archive } })
+    this.run = new NodesRun(1, { storeShare: 1, isUnhurried: true, tuning })
+    this.bucket = this.run.bucket as SimulatedBucket
+    this.bucket.latencyMs = [0, 0.01]
+    const prng = this.run.prng.fork()
+    this.bucket.intercept = request => {
+      this.requests.push(request)
+      const normal = Math.sqrt(-2 * Math.log(1 - prng.float())) * Math.cos(2 * Math.PI * prng.float())
+      const ms = request.kind === 'put' ? putMs * Math.exp(putSpread * normal) + request.bytes / bytesPerMs : getMs
+      return { until: this.run.sleep(ms), isAfter: false }
+    }
+  }
+
+  static async start(archive: Partial<ArchiveSettings> = {}, cacheBytes = 4 << 20): Promise<Ground> {
+    const ground = new Ground(archive, cacheBytes)
+    await ground.run.begin(true)
+    return ground
+  }
+
+  get nowMs(): number {
+    return this.run.scheduler.nowMs
+  }
+
+  async finish<T>(work: Promise<T>, limitMs = 60_000): Promise<T> {
+    const done = await this.run.complete(work, limitMs)
+    assert.deepEqual(this.run.anomalies, [])
+    assert.ok(done !== null, 'it ends in time')
+    return done.value
+  }
+
+  async createStored(name: string, partitions: number, configs: Record<string, string> = {}): Promise<void> {
+    await this.run.createTopic(name, partitions, { 'tidelog.flush': 'store', ...configs })
+    await this.run.pass(1000)
+    assert.deepEqual(this.run.anomalies, [])
+  }
+
+  /** At its leader. */
+  partition(topic: string, index = 0): PartitionStore | undefined {
+    return this.run.engines.map(engine => engine.topicByName(topic)?.partitions[index]).find(one => one?.isReady)
+  }
+
+  async appendOnce(topic: string, index: number, value: string | Buffer): Promise<AppendOutcome['error']> {
+    const bytes = buildBatch([{ value }])
+    const appending = this.partition(topic, index)?.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+    return (await appending)?.error ?? 'NOT_LEADER_OR_FOLLOWER'
+  }
+
+  /** Tries until it is acknowledged. Resolves to how long that took. */
+  async append(topic: string, index: number, value: string | Buffer): Promise<number> {
+    const sinceMs = this.nowMs
+    while ((await this.appendOnce(topic, index, value)) !== 'NONE') await this.run.sleep(100)
+    return this.nowMs - sinceMs
+  }
+
+  /** How many requests of a kind went to keys with this in them. */
+  count(kind: string, folder = '/'): number {
+    return this.requests.filter(request => request.kind === kind && request.key.includes(folder)).length
+  }
+
+  [Symbol.dispose](): void {
+    this.run.end()
+  }
+}

@@ -1,0 +1,38 @@
+import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { fairWeather } from '../../fakes/object-store.ts'
+import { ArchiveOracle } from '../archive-oracle.ts'
+import type { Scenario } from '../simulation.ts'
+import { drawProfile, drawTuning } from '../tuning.ts'
+import { tell } from './cycles.ts'
+
+export const stored: Scenario = {
+  name: 'stored',
+  title: 'All topics are acknowledged by the object store, and each start takes over the journal of the one before.',
+  overrides: prng => {
+    const archive = {
+      ...archiveSettings,
+      ...{ taskIntervalMs: 50, metadataMs: 100, blockCacheBytes: 1 << 20, sweepAgeMs: 0 },
+      scrubMs: Number.POSITIVE_INFINITY,
+      ackMs: prng.pick([1, 20]),
+      journalObjectBytes: prng.pick([500, 8 << 20]),
+      sharedMs: prng.pick([0, 100, 60_000]),
+      cacheBytes: prng.pick([0, 1 << 30]),
+    }
+    const tuning = { ...drawTuning(prng.fork()), archive, isStoredByDefault: true }
+    return { tuning, profile: drawProfile(prng.fork(), tuning) }
+  },
+  run: simulation => {
+    const { world, prng } = simulation
+    world.useStore()
+    if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
+    new ArchiveOracle(world).watch(20)
+    return tell(simulation, {
+      cycles: prng.between(2, 7),
+      ends: ['close', 'kill', 'kill', 'power'],
+      weather: () => {
+        if (world.bucket !== null && prng.chance(0.5))
+          world.bucket.weather = { ...fairWeather, busy: 0.05, flipped: 0.05, oldList: 0.3, shortPage: 0.3 }
+      },
+    })
+  },
+}

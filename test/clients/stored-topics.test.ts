@@ -1,0 +1,50 @@
+/** A real process whose topics have `tidelog.flush=store`, with a folder as the store. */
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { clientOf, commit, readAs, send } from '../support/stored.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
+
+const set = { 'offsets.topic.num.partitions': 2, 'group.initial.rebalance.delay.ms': 0, 'tidelog.store.ack.ms': 20 }
+const flush = { name: 'tidelog.flush', value: 'store' }
+
+test('what was acknowledged survives a kill, and then the loss of the data directory', async () => {
+  await using dir = await tempDir()
+  const flags = ['--store', join(dir.path, 'store')]
+  const options = { dataDir: join(dir.path, 'data'), set: { ...set, 'tidelog.flush': 'store' }, flags }
+  {
+    await using tidelog = await Tidelog.start(options)
+    const admin = clientOf(tidelog).admin()
+    await admin.createTopics({ topics: [{ topic: 'clicks', replicationFactor: 3 }] })
+    const compacted = { topic: 'table', configEntries: [flush, { name: 'cleanup.policy', value: 'compact' }] }
+    await assert.rejects(admin.createTopics({ topics: [compacted] }))
+    await admin.disconnect()
+    await send(tidelog, 'clicks', ['a', 'b'])
+    await tidelog.kill()
+  }
+  {
+    await using tidelog = await Tidelog.start(options)
+    await send(tidelog, 'clicks', ['c'])
+    await commit(tidelog, 'readers', 'clicks', [1])
+    await send(tidelog, 'clicks', ['d'])
+    await tidelog.kill()
+  }
+  await rm(options.dataDir, { recursive: true })
+  await using tidelog = await Tidelog.start({ ...options, flags: [...flags, '--restore', '--take-over'] })
+  assert.match(tidelog.stderr, /topic clicks is restored with 4 records/)
+  await send(tidelog, 'clicks', ['e'])
+  assert.deepEqual(await readAs(tidelog, 'readers', 'clicks', 4), ['0:b', '0:c', '0:d', '0:e'])
+  await tidelog.stop()
+  assert.deepEqual(tidelog.logged('error'), [])
+})
+
+test('without a store the config is refused', async () => {
+  await using dir = await tempDir()
+  await using tidelog = await Tidelog.start({ dataDir: dir.path })
+  const admin = clientOf(tidelog).admin()
+  await assert.rejects(admin.createTopics({ topics: [{ topic: 'clicks', configEntries: [flush] }] }))
+  assert.deepEqual(await admin.listTopics(), [])
+  await admin.disconnect()
+})
