@@ -1,12 +1,12 @@
 /** Topics with sealed segments that a scenario writes itself, and what becomes of replicas: by the metadata, and on the disks. */
-import type { NodeId } from '../../../base/ids.ts'
-import { ropeOf } from '../../../base/rope.ts'
-import { isArchived, isGivenUp, type PartitionId, type Segment } from '../../../chain/segment.ts'
-import { buildBatch } from '../../../wire/build-batch.ts'
-import { readBatchHeader } from '../../../wire/record-batch.ts'
-import { startLimitMs } from '../cluster.ts'
-import type { NodesRun } from '../run.ts'
-import { DiskContents, isInStore } from '../stored-batches.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { isArchived, isGivenUp, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import { startLimitMs } from './cluster.ts'
+import type { NodesRun } from './run.ts'
+import { DiskContents, isInStore } from './stored-batches.ts'
 
 export async function createHistory(run: NodesRun, name: string, replicationFactor: number): Promise<void> {
   const configs = new Map([['retention.ms', '-1']])

@@ -1,11 +1,11 @@
 /** An operator who drains and removes nodes, at any node that responds, and repeats a request that got no response. */
-import { TidelogError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/ids.ts'
-import { type DepartureRequest, type DepartureResult, drainText } from '../../../engine/api/departures.ts'
-import { anyFault } from '../faults.ts'
-import { fillDisk, takeDown } from '../operator.ts'
-import type { NodesRun } from '../run.ts'
-import { onNoOtherDisk } from './history.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { type DepartureRequest, type DepartureResult, drainText } from '../../engine/api/departures.ts'
+import { anyFault } from './faults.ts'
+import { onNoOtherDisk } from './leaving-history.ts'
+import { fillDisk, takeDown } from './operator.ts'
+import type { NodesRun } from './run.ts'
 
 /** A disk that was full gets no replicas for a while. */
 const limitMs = 90_000

@@ -2,23 +2,23 @@
  * Carries out an operator's drain, undrain or removal, on any node. The metadata has the rules (`cluster/departures.ts`), and the
  * controller does the work of a drain. A request that is cut short leaves the node in a state from which it can be repeated.
  */
-import type { NodeId } from '../base/ids.ts'
-import { type CommandOf, elastic } from '../cluster/commands.ts'
-import { hasLeft, whyNotState } from '../cluster/departures.ts'
-import type { Refused } from '../cluster/outcome.ts'
-import { type Clock, sleep } from '../io/clock.ts'
-import type { Node } from '../node/node.ts'
-import { nodesText } from './api/cluster-findings.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { type CommandOf, elastic } from '../../cluster/commands.ts'
+import { hasLeft, whyNotState } from '../../cluster/departures.ts'
+import type { Refused } from '../../cluster/outcome.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { Node } from '../../node/node.ts'
+import { nodesText } from '../api/cluster-findings.ts'
 import {
   type DepartureRequest,
   type DepartureResult,
   type DepartureService,
   type Drain,
   drainText,
-} from './api/departures.ts'
-import { isUndecided } from './api/faults.ts'
-import { outdatedNodes, raiseLevelPastDownNodes } from './api/propose-at-level.ts'
-import { drainOf } from './health/drain-progress.ts'
+} from '../api/departures.ts'
+import { isUndecided } from '../api/faults.ts'
+import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import { drainOf } from './drain-progress.ts'
 
 /** A removal waits so long for rolls and for the quorum, which take moments. It does not wait for copies. */
 const settleMsMax = 10_000

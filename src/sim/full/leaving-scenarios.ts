@@ -1,10 +1,10 @@
 /** Nodes that are drained, removed, replaced and rebooted. */
-import type { NodeId } from '../../../base/ids.ts'
-import { startLimitMs } from '../cluster.ts'
-import { Joiner } from '../joiner.ts'
-import type { NodesRun, NodesScenario } from '../run.ts'
-import { Copies, createHistory, sealedSegments, writeSegments } from './history.ts'
-import { ask, drain, interrupt, isDrained, must, remove, removeDead, send } from './operator.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { startLimitMs } from './cluster.ts'
+import { Joiner } from './joiner.ts'
+import { Copies, createHistory, sealedSegments, writeSegments } from './leaving-history.ts'
+import { ask, drain, interrupt, isDrained, must, remove, removeDead, send } from './leaving-operator.ts'
+import type { NodesRun, NodesScenario } from './run.ts'
 
 const together = { hasEverything: true, storeShare: 0.6, fiveShare: 1, transactionTimeoutMs: 600_000 }
 const rebootMs = 120_000
