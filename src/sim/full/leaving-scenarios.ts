@@ -1,10 +1,18 @@
 /** Nodes that are drained, removed, replaced and rebooted. */
+
+import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { isArchived, isGivenUp, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { type DepartureRequest, type DepartureResult, drainText } from '../../engine/api/departures.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
 import { startLimitMs } from './cluster.ts'
+import { anyFault } from './faults.ts'
 import { Joiner } from './joiner.ts'
-import { Copies, createHistory, sealedSegments, writeSegments } from './leaving-history.ts'
-import { ask, drain, interrupt, isDrained, must, remove, removeDead, send } from './leaving-operator.ts'
+import { fillDisk, takeDown } from './operator.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
+import { DiskContents, isInStore } from './stored-batches.ts'
 
 const together = { hasEverything: true, storeShare: 0.6, fiveShare: 1, transactionTimeoutMs: 600_000 }
 const rebootMs = 120_000
@@ -142,4 +150,203 @@ export const leavingScenarios: readonly NodesScenario[] = [drains, deaths, elast
 async function warmUp(run: NodesRun): Promise<void> {
   await createHistory(run, 'single', 1)
   await run.pass(1500 * run.prng.float())
+}
+
+// ── the operator, who repeats a request that gets no response
+
+/** A disk that was full gets no replicas for a while. */
+const limitMs = 90_000
+const responseMs = 12_000
+
+type Action = DepartureRequest['action']
+
+/** Null without a response. */
+function send(run: NodesRun, nodeId: number, action: Action, acceptsDataLoss = false) {
+  if (run.engines.length === 0) return Promise.resolve(null)
+  const { health } = run.prng.pick(run.engines)
+  return health.departures.change({ nodeId: nodeId as NodeId, action, acceptsDataLoss }).catch(error => {
+    if (error instanceof TidelogError && error.code === 'CLOSED') return null
+    throw error
+  })
+}
+
+async function ask(run: NodesRun, nodeId: number, action: Action, accepts = false): Promise<DepartureResult> {
+  for (const untilMs = run.scheduler.nowMs + limitMs; !run.isBroken && run.scheduler.nowMs < untilMs; ) {
+    const result = (await run.complete(send(run, nodeId, action, accepts), responseMs))?.value
+    if (result != null && result.error !== 'REQUEST_TIMED_OUT') return result
+    await run.pass(200)
+  }
+  if (!run.isBroken) run.broken('no answer', `${action} of node ${nodeId} gets no response`)
+  return { error: 'REQUEST_TIMED_OUT', message: null, isChanged: false }
+}
+
+async function must(run: NodesRun, nodeId: number, action: Action, accepts = false): Promise<void> {
+  const { error, message } = await ask(run, nodeId, action, accepts)
+  if (error !== 'NONE' && !run.isBroken) run.broken('refused', `${action} of node ${nodeId}: ${message}`)
+}
+
+const drainOf = (run: NodesRun, nodeId: number) =>
+  run.engines
+    .find(({ node }) => node.isLeader)
+    ?.health.departures.drains()
+    .find(one => one.nodeId === nodeId)
+
+const isDrained = (run: NodesRun, nodeId: number) => drainOf(run, nodeId)?.isRemovable === true
+const isRemoved = (run: NodesRun, nodeId: number) => run.metadata?.nodes.has(nodeId as NodeId) === false
+
+/** A kill of the node or of the controller, a full disk, or any other fault; in most runs none. */
+async function interrupt(run: NodesRun, nodeId: number): Promise<void> {
+  const { prng } = run
+  await run.pass(prng.pick([2, 30, 300]) * prng.float())
+  const what = prng.pick(['node', 'controller', 'any', 'full', 'none', 'none', 'none'] as const)
+  if (what === 'none' || run.isBroken) return
+  run.count('departures interrupted')
+  if (what === 'any') return anyFault(run)
+  if (what === 'full') return fillDisk(run)
+  const victim = what === 'node' ? nodeId : (run.engines.find(({ node }) => node.isLeader)?.nodeId ?? nodeId)
+  run.kill(victim)
+  await run.pass(prng.pick([100, 2500]) * prng.float())
+  run.start(victim)
+}
+
+async function drain(run: NodesRun, nodeId: number): Promise<void> {
+  run.spawn(() => send(run, nodeId, 'drain'))
+  await interrupt(run, nodeId)
+  await must(run, nodeId, 'drain')
+}
+
+/** Asks for the removal again and again from the first moment on: it must be refused for as long as it would take a last replica. */
+async function remove(run: NodesRun, nodeId: number): Promise<void> {
+  run.machine(nodeId).mayBeRefused = true
+  let isInterrupted = false
+  for (const untilMs = run.scheduler.nowMs + limitMs; !run.isBroken && !isRemoved(run, nodeId); ) {
+    if (run.scheduler.nowMs > untilMs) {
+      const found = drainOf(run, nodeId)
+      return run.broken('no removal', found === undefined ? `node ${nodeId} stays` : drainText(found))
+    }
+    run.spawn(() => send(run, nodeId, 'remove'))
+    if (!isInterrupted && isDrained(run, nodeId)) {
+      isInterrupted = true
+      await interrupt(run, nodeId)
+    }
+    await run.until(() => isRemoved(run, nodeId), 400)
+  }
+  mustHaveAllReplicas(run, nodeId)
+  await run.pass(200 * run.prng.float())
+  run.takeAway(nodeId)
+  run.count('nodes removed')
+}
+
+/** The node dies with its disk. Its removal must be refused if that disk had a last replica, and is then repeated with the loss accepted. */
+async function removeDead(run: NodesRun, nodeId: number): Promise<void> {
+  await takeDown(run, nodeId)
+  run.takeAway(nodeId)
+  const isDown = () => run.metadata?.nodes.get(nodeId as NodeId)?.isUp === false
+  await run.until(isDown, limitMs)
+  const hasLast = onNoOtherDisk(run, nodeId).length > 0
+  let accepts = false
+  for (const untilMs = run.scheduler.nowMs + limitMs; !run.isBroken && !isRemoved(run, nodeId); ) {
+    const { message } = await ask(run, nodeId, 'remove dead', accepts)
+    if (run.scheduler.nowMs > untilMs) return run.broken('no removal', `node ${nodeId}: ${message}`)
+    // Only the topic with one replica may lose anything.
+    accepts ||= /^only node \d+ has (offsets [^,;]* of single-\d+(, | and \d+ more|; ))+/.test(message ?? '')
+    await run.pass(100)
+  }
+  if (hasLast && !accepts && !run.isBroken)
+    run.broken(lastReplica, `node ${nodeId} was removed as dead without a refusal`)
+  mustHaveAllReplicas(run, nodeId)
+  run.count(accepts ? 'dead nodes removed with a loss' : 'dead nodes removed')
+}
+
+const lastReplica = 'a removal took a last replica'
+
+function mustHaveAllReplicas(run: NodesRun, nodeId: number): void {
+  const [lost] = run.isBroken ? [] : onNoOtherDisk(run, nodeId)
+  if (lost !== undefined) run.broken(lastReplica, `segment ${lost.segment.id} of ${lost.name} went with node ${nodeId}`)
+}
+
+// ── sealed segments and their replicas
+
+async function createHistory(run: NodesRun, name: string, replicationFactor: number): Promise<void> {
+  const configs = new Map([['retention.ms', '-1']])
+  const spec = { name, partitions: run.nodeIds.length, replicationFactor, configs }
+  await run.complete(run.prng.pick(run.engines).createTopic(spec), startLimitMs)
+  for (let round = 0; round < 3; round++) await writeSegments(run, name)
+}
+
+/** One more sealed segment in each partition that has a leader. */
+async function writeSegments(run: NodesRun, name: string): Promise<void> {
+  const led = () =>
+    run.engines.flatMap(engine =>
+      (engine.topicByName(name)?.partitions ?? []).filter(one => one.isReady).map(partition => ({ engine, partition })),
+    )
+  await run.poll(() => led().length === run.engines[0]?.topicByName(name)?.partitions.length, 50, 5000)
+  const bytes = buildBatch([{ value: 'x'.repeat(2000) }])
+  for (const { partition } of led())
+    partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(Buffer.from(bytes)) }, -1)
+  await run.pass(150)
+  for (const { engine, partition } of led()) void engine.seal(partition.topicId, partition.index).catch(() => {})
+  await run.pass(150)
+}
+
+interface Sealed {
+  readonly name: string
+  readonly partition: PartitionId
+  readonly segment: Segment
+}
+
+/** Those with retained records. */
+function sealedSegments({ metadata }: NodesRun): Sealed[] {
+  return [...(metadata?.topics.values() ?? [])].flatMap(({ id: topicId, name, isDeleting, partitions }) =>
+    (isDeleting ? [] : partitions).flatMap(({ chain, logStartOffset }, index) =>
+      chain
+        .filter(one => one.state === 'sealed' && !isGivenUp(one) && one.bytes > 0 && (one.end ?? 0) > logStartOffset)
+        .map(segment => ({ name: `${name}-${index}`, partition: { topicId, index }, segment })),
+    ),
+  )
+}
+
+/** Segments that are neither in the object store nor on the disk of any other machine. */
+function onNoOtherDisk(run: NodesRun, nodeId: number): Sealed[] {
+  const { bucket, clusterId, machines } = run
+  const disks = [...machines.values()].filter(one => one.nodeId !== nodeId).map(({ files }) => new DiskContents(files))
+  return sealedSegments(run).filter(
+    ({ partition, segment }) =>
+      !disks.some(disk => disk.has(partition, segment, segment.end as number)) &&
+      (bucket === null || !isInStore(bucket, clusterId, partition, segment)),
+  )
+}
+
+/** Counts the whole copies that are made from now on. `look` is to be called after every event. */
+class Copies {
+  readonly made: { readonly to: NodeId; readonly segment: Segment }[] = []
+  /** Replicas that have been seen, of segments that the object store lacked then. */
+  readonly outsideStore: { readonly nodeId: NodeId; readonly bytes: number }[] = []
+  readonly #run: NodesRun
+  #replicas = new Map<number, readonly NodeId[]>()
+  #applied = -1
+
+  constructor(run: NodesRun) {
+    this.#run = run
+    this.look()
+  }
+
+  get bytes(): number {
+    return this.made.reduce((sum, { segment }) => sum + segment.bytes, 0)
+  }
+
+  look(): void {
+    const applied = this.#run.metadata?.applied ?? -1
+    if (applied === this.#applied) return
+    this.#applied = applied
+    for (const { segment } of sealedSegments(this.#run)) {
+      const before = this.#replicas.get(segment.id)
+      const now = segment.replicas.map(({ nodeId }) => nodeId)
+      this.#replicas.set(segment.id, now)
+      for (const nodeId of now) {
+        if (before === undefined && !isArchived(segment)) this.outsideStore.push({ nodeId, bytes: segment.bytes })
+        if (before?.includes(nodeId) === false) this.made.push({ to: nodeId, segment })
+      }
+    }
+  }
 }

@@ -8,7 +8,7 @@ import type { Found } from '../cores/mutants/mutants.ts'
 import type { Edit } from '../single/mutant-list.ts'
 import { copyMutated } from '../single/mutants.ts'
 import { joinMutants } from './join-mutants.ts'
-import { leavingMutants } from './leaving-mutants.ts'
+import { leavingMutants } from './leaving/mutants.ts'
 import { rackMutants } from './rack-mutants.ts'
 
 export interface NodesMutant {
