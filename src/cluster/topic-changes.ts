@@ -23,7 +23,7 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
   const isOneCopy = given === undefined || given.replicas === 0
   if (isOneCopy && (command.writer ?? -1) < 0) return refused('INVALID', 'a partition has at least one copy')
   const replication = isOneCopy ? replicationOf(1, configs) : given
-  const refusal = whyNotReplicated(replication)
+  const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
   if (refusal !== null) return refusal
   const opened = isOneCopy
     ? openOneCopies(metadata, command, replication)
@@ -49,6 +49,11 @@ export function createPartitions(metadata: Metadata, command: CommandOf<'createP
   return done()
 }
 
+/** Its nodes empty their data directories, so no record may depend on one. */
+function whyNotStateless({ isStateless }: Metadata, { flush }: Topic['replication']): Refused | null {
+  return isStateless && flush !== 'store' ? refused('INVALID', 'a stateless cluster has only diskless topics') : null
+}
+
 /** A topic at the version that was seen. */
 function topicAt(
   metadata: Metadata,
@@ -63,7 +68,7 @@ export function configureTopic(metadata: Metadata, command: CommandOf<'configure
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
   const { replication } = command
-  const refusal = whyNotReplicated(replication)
+  const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
   if (refusal !== null) return refusal
   const configs = new Map(command.configs.map(config => [config.name, config.value]))
   // Another number of copies is the cluster's to place.

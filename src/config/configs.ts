@@ -110,6 +110,8 @@ export interface BrokerConfigs {
   readonly facts: () => ReadonlyMap<string, string>
   /** The broker has an object store, so topics may use it. */
   readonly hasStore: boolean
+  /** The broker runs with `--stateless`, so all topics are diskless. */
+  readonly isStateless?: boolean
 }
 
 export interface TopicDefault {
@@ -195,6 +197,10 @@ export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string,
   ) as [bigint, bigint]
   if (min > max) return `min.compaction.lag.ms (${min}) is more than max.compaction.lag.ms (${max}).`
   const settings = topicSettings(broker, overrides)
+  if (broker.isStateless === true && settings.flush !== 'store')
+    return 'A stateless cluster has only diskless topics: tidelog.flush must be store.'
+  if (broker.isStateless === true && settings.compacts)
+    return 'A stateless cluster has only diskless topics, and those cannot be compacted.'
   if (settings.compacts && overrides.get('tidelog.flush') === 'store') return notStoredText('the topic is compacted')
   return tieringConflict(settings)
 }

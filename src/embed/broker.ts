@@ -18,6 +18,7 @@ import { type EnterCluster, enterCluster } from '../server/cluster.ts'
 import { makeDataDir } from '../server/data-dir/data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { Server } from '../server/server.ts'
+import type { Reopening } from '../server/stateless.ts'
 import { Awake } from './awake.ts'
 import { type Call, CallRecorder } from './calls.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
@@ -30,6 +31,7 @@ import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions,
 import { directoryPlace, type Kept, memoryPlace, type Place } from './place.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord, sizeOf } from './records.ts'
+import { withStore } from './store.ts'
 import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
 import { changeRule, type GivenUsers, putUser, type Rule, removeUser, settleUsers } from './users.ts'
 import { Window } from './window.ts'
@@ -85,6 +87,7 @@ export interface Member {
   readonly enterCluster: EnterCluster
   /** It is not wanted any more, though it has not begun to serve. */
   readonly signal: AbortSignal
+  readonly reopening: Reopening
 }
 
 /** By this name the program itself is known to the broker. */
@@ -114,7 +117,17 @@ const appendBytesMax = 4 << 20
  */
 export async function startBroker(options: BrokerStartOptions = {}): Promise<EmbeddedBroker> {
   const checked = checkOptions(options)
-  return withWorkingSockets(() => new Awake().during(() => EmbeddedBroker.start(checked, options.onFatal)))
+  return withWorkingSockets(() =>
+    new Awake().during(async () => {
+      const { options: given, removeStore } = await withStore(checked)
+      try {
+        return await EmbeddedBroker.start(given, options.onFatal, undefined, removeStore)
+      } catch (error) {
+        await removeStore()
+        throw error
+      }
+    }),
+  )
 }
 
 /** A running broker; see `startBroker`. */
@@ -126,6 +139,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #faults: Faults
   readonly #fate: Fate
   readonly #isMember: boolean
+  readonly #isStateless: boolean
+  readonly #removeStore: () => Promise<void>
   readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
   /** The door of the broker that is behind the gate now. */
@@ -144,7 +159,10 @@ export class EmbeddedBroker implements AsyncDisposable {
     fate: Fate
     isMember: boolean
     options: CheckedOptions
+    removeStore: () => Promise<void>
   }) {
+    this.#isStateless = parts.options.settings.isStateless === true
+    this.#removeStore = parts.removeStore
     this.#server = parts.server
     this.#place = parts.place
     this.#gate = parts.gate
@@ -161,6 +179,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     options: CheckedOptions,
     onFatal?: (error: Error) => void,
     member?: Member,
+    removeStore = async () => {},
   ): Promise<EmbeddedBroker> {
     const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
     // Before its disk is looked at.
@@ -200,6 +219,11 @@ export class EmbeddedBroker implements AsyncDisposable {
         pass: work => (opened.gate as Gate).pass(work),
       },
       signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
+      reopening: member?.reopening ?? {
+        discard: null,
+        onDiscard: () =>
+          fate.met(new TidelogError('CONFIG', 'Another process has taken over the store of this broker.')),
+      },
       intercept: call => {
         recorder.note(call)
         return faults.meet(call)
@@ -214,6 +238,7 @@ export class EmbeddedBroker implements AsyncDisposable {
       faults,
       fate,
       isMember: member !== undefined,
+      removeStore,
       options,
     })
     const { broker } = opened
@@ -363,6 +388,7 @@ export class EmbeddedBroker implements AsyncDisposable {
    * table; with a directory, requests wait while it is copied.
    */
   async snapshot(): Promise<Snapshot> {
+    this.#assertOrdinary('snapshot')
     const { isLive, disk } = this.#place
     const kept = await this.#exchange(!isLive, async () => {
       if (isLive) return this.#place.snapshot()
@@ -387,6 +413,7 @@ export class EmbeddedBroker implements AsyncDisposable {
    * it is told so and goes by its `auto.offset.reset`.
    */
   async reset(snapshot?: Snapshot): Promise<void> {
+    this.#assertOrdinary('reset')
     if (snapshot !== undefined && !this.#snapshots.has(snapshot)) {
       throw wrongUse('reset() needs a snapshot of this same broker.')
     }
@@ -409,12 +436,24 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
+   * Of a broker with `stateless: true`: empties its disk, and starts it from its store. Everything that was acknowledged is still there.
+   * Port and connections stay, as with `reset`.
+   */
+  async wipe(): Promise<void> {
+    if (!this.#isStateless) throw wrongUse('wipe() needs a broker that was started with stateless: true.')
+    await this.#exchange(true, async () => {
+      await this.#emptyGate()
+      await this.#server.wipe(this.#place.disk)
+    })
+  }
+
+  /**
    * Answers what is under way, closes every connection and file, and lets go of the ports. What is in a directory is durable
    * and stays; what is in memory is gone.
    */
   close(): Promise<void> {
     return withWorkingSockets(() => {
-      this.#closing ??= new Awake().during(() => this.#close())
+      this.#closing ??= new Awake().during(() => this.#close().finally(this.#removeStore))
       return this.#closing
     })
   }
@@ -478,11 +517,20 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   async #swap(change: Parameters<Server['swap']>[0]): Promise<void> {
+    await this.#emptyGate()
+    await this.#server.swap(change)
+  }
+
+  async #emptyGate(): Promise<void> {
     await this.#gate.emptied(() => {
       this.#faults.release()
       return this.#server.broker.close()
     })
-    await this.#server.swap(change)
+  }
+
+  #assertOrdinary(method: string): void {
+    if (this.#isStateless)
+      throw new TidelogError('REFUSED', `A stateless broker has no ${method}(): its state is in its store.`)
   }
 
   /** Work of the program itself, which waits for a reset as clients do. */

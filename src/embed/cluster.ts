@@ -6,6 +6,7 @@
  */
 
 import { TidelogError } from '../base/errors.ts'
+import type { NodeId } from '../base/ids.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { DepartureRequest } from '../engine/api/departures.ts'
 import type { PartitionStore } from '../engine/api/storage.ts'
@@ -33,11 +34,12 @@ import { shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import { ClusterMember } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
+import { type WithStore, withStore } from './store.ts'
 import { type ClientTls, clientTls } from './tls.ts'
 import { settleUsers } from './users.ts'
 
 /** One broker of a cluster: what `startBroker` gives, but for what would exchange its state or end it. */
-export type ClusterBroker = Omit<EmbeddedBroker, 'snapshot' | 'reset' | 'close' | typeof Symbol.asyncDispose>
+export type ClusterBroker = Omit<EmbeddedBroker, 'snapshot' | 'reset' | 'wipe' | 'close' | typeof Symbol.asyncDispose>
 
 /** How long anything of a cluster is waited for. */
 const waitMsMax = 30_000
@@ -56,7 +58,7 @@ const pollMs = 2
  */
 export async function startCluster(options: ClusterStartOptions = {}): Promise<TestCluster> {
   const checked = checkClusterOptions(options)
-  return withWorkingSockets(() => TestCluster.start(checked, { ...options }))
+  return withWorkingSockets(async () => TestCluster.start(await withStore(checked), { ...options }))
 }
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
@@ -65,6 +67,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #options: CheckedClusterOptions
   /** As the program gave them. */
   readonly #given: ClusterStartOptions
+  readonly #removeStore: () => Promise<void>
   #adding = 0
   /** As the brokers last knew them. */
   #voters: readonly number[]
@@ -75,18 +78,20 @@ export class TestCluster implements AsyncDisposable {
   private constructor(
     members: Map<number, ClusterMember>,
     links: Links,
-    options: CheckedClusterOptions,
+    { options, removeStore }: WithStore<CheckedClusterOptions>,
     given: ClusterStartOptions,
   ) {
     this.#members = members
     this.#links = links
     this.#options = options
     this.#given = given
+    this.#removeStore = removeStore
     this.#voters = options.nodeIds
   }
 
   /** @internal */
-  static async start(options: CheckedClusterOptions, given: ClusterStartOptions): Promise<TestCluster> {
+  static async start(checked: WithStore<CheckedClusterOptions>, given: ClusterStartOptions): Promise<TestCluster> {
+    const { options } = checked
     const { onFatal } = given
     const { nodeIds, memoryBytesMax } = options
     const links = new Links(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
@@ -96,10 +101,11 @@ export class TestCluster implements AsyncDisposable {
       const disk = new MemoryDisk(memoryBytesMax)
       // The first founds the cluster, and lets the others in.
       const isGuest = nodeId !== nodeIds[0]
-      await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
+      if (options.settings.isStateless !== true)
+        await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
       members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal }))
     }
-    const cluster = new TestCluster(members, links, options, given)
+    const cluster = new TestCluster(members, links, checked, given)
     try {
       await cluster.#awake.during(async () => {
         await Promise.all([...members.values()].map(member => member.start()))
@@ -176,7 +182,10 @@ export class TestCluster implements AsyncDisposable {
     if (this.#members.size + this.#adding >= brokersMax) throw wrongUse(`A cluster has ${brokersMax} brokers at most.`)
     const disk = new MemoryDisk(this.#options.memoryBytesMax)
     this.#adding++
-    const { nodeId } = await this.#join(disk).finally(() => this.#adding--)
+    // A stateless broker finds its cluster by itself, with an empty disk.
+    const free = (Math.max(...this.#links.nodeIds, ...this.#members.keys()) + this.#adding) as NodeId
+    const joining = this.#options.settings.isStateless === true ? Promise.resolve({ nodeId: free }) : this.#join(disk)
+    const { nodeId } = await joining.finally(() => this.#adding--)
     this.#assertOpen()
     // The certificates are those of the cluster.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
@@ -277,6 +286,22 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
+   * Of a cluster with `stateless: true`: kills brokers, takes their disks away and starts them again; without a number, all of them.
+   * Everything that was acknowledged is still there. Resolves as `restart` does. A cluster that has lost most of its disks, but not all,
+   * waits ten seconds before it starts from its store.
+   */
+  async wipe(...ids: readonly number[]): Promise<void> {
+    this.#assertOpen()
+    if (this.#options.settings.isStateless !== true)
+      throw wrongUse('wipe() needs a cluster that was started with stateless: true.')
+    const chosen = ids.length > 0 ? this.#chosen(ids) : [...this.#members.values()]
+    await this.#awake.during(async () => {
+      await all(chosen.map(member => member.wipe()))
+      await this.#begin(chosen)
+    })
+  }
+
+  /**
    * Parts the brokers: those of different groups do not reach each other, as when a network breaks. Who is in none of them is together
    * with all others who are not. Clients reach all of them. Takes the place of the partition before.
    */
@@ -298,7 +323,9 @@ export class TestCluster implements AsyncDisposable {
   /** Ends all brokers at once; everything that they had is gone, and nothing is left open. Stop your clients before. */
   close(): Promise<void> {
     return withWorkingSockets(() => {
-      this.#closing ??= this.#awake.during(() => all([...this.#members.values()].map(member => member.kill())))
+      this.#closing ??= this.#awake.during(() =>
+        all([...this.#members.values()].map(member => member.kill())).finally(this.#removeStore),
+      )
       return this.#closing
     })
   }

@@ -2,10 +2,11 @@
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { loadIdentity, type NodeIdentity } from '../cluster/identity.ts'
+import { type Discard, identityOf } from '../engine/stateless/entry.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
-import type { ClusterPlace } from '../server/cluster.ts'
+import type { EnterCluster } from '../server/cluster.ts'
 import { EmbeddedBroker } from './broker.ts'
 import {
   type CheckedClusterOptions,
@@ -15,11 +16,12 @@ import {
   settingsOf,
 } from './cluster-options.ts'
 import { Life } from './life.ts'
+import { MemoryDisk } from './memory-disk.ts'
 
 export interface MemberParts {
   readonly nodeId: NodeId
   readonly nodeIds: readonly NodeId[]
-  /** It has an identity already. */
+  /** It has an identity already, unless the broker is stateless. */
   readonly disk: Disk
   readonly links: Links
   readonly options: CheckedClusterOptions
@@ -37,6 +39,7 @@ interface Running {
 export class ClusterMember {
   readonly nodeId: NodeId
   readonly #parts: MemberParts
+  #disk: Disk
   #ports: OwnPorts | null = null
   #running: Running | null = null
   /** Why it could not start. */
@@ -47,6 +50,7 @@ export class ClusterMember {
   constructor(parts: MemberParts) {
     this.nodeId = parts.nodeId
     this.#parts = parts
+    this.#disk = parts.disk
   }
 
   /** It was started, and not ended since; it may wait for others. */
@@ -74,8 +78,8 @@ export class ClusterMember {
   }
 
   /** Resolves when it serves clients, which takes a quorum. */
-  async start(): Promise<void> {
-    this.#running ??= this.#begin()
+  async start(discard: Discard | null = null): Promise<void> {
+    this.#running ??= this.#begin(discard)
     await this.#running.opening
   }
 
@@ -87,15 +91,21 @@ export class ClusterMember {
     })
   }
 
+  /** Kills it, and takes its disk away. */
+  wipe(): Promise<void> {
+    this.#disk = new MemoryDisk(this.#parts.options.memoryBytesMax)
+    return this.kill()
+  }
+
   /** Hands over to others, and ends in order. */
   stop(): Promise<void> {
     return this.#end(broker => broker.close())
   }
 
-  #begin(): Running {
+  #begin(discard: Discard | null): Running {
     const life = new Life(nodeClock)
     const ending = new AbortController()
-    const running: Running = { life, ending, broker: null, opening: this.#open(life, ending.signal) }
+    const running: Running = { life, ending, broker: null, opening: this.#open(life, ending.signal, discard) }
     this.#failure = null
     running.opening.then(
       broker => {
@@ -110,17 +120,24 @@ export class ClusterMember {
     return running
   }
 
-  async #open(life: Life, signal: AbortSignal): Promise<EmbeddedBroker> {
+  async #open(life: Life, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
     const { nodeId, nodeIds, options, links, onFatal } = this.#parts
     await this.#ended
-    const disk = life.diskOf(this.#parts.disk)
+    const disk = life.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
-    const enterCluster = async (): Promise<ClusterPlace> => ({
-      identity: (await loadIdentity(disk)) as NodeIdentity,
-      peers: links.linkOf(nodeId, life.clock),
-      settings: clusterNodeSettings,
-    })
-    const member = { disk, clock: life.clock, signal, enterCluster }
+    const enterCluster: EnterCluster = async ({ stateless, random }) => {
+      const peers = links.linkOf(nodeId, life.clock)
+      const entry = (await stateless?.enter(nodeId, peers)) ?? { identity: (await loadIdentity(disk)) as NodeIdentity }
+      const identity = await identityOf(entry, { disk, random, nodeId })
+      return { identity, peers, neighbors: peers, settings: clusterNodeSettings }
+    }
+    const onDiscard = (why: Discard) => {
+      if (signal.aborted) return
+      void this.kill()
+      // `trouble` has the reason of a start that fails.
+      this.start(why).catch(() => {})
+    }
+    const member = { disk, clock: life.clock, signal, enterCluster, reopening: { discard, onDiscard } }
     const broker = await EmbeddedBroker.start({ ...options, settings }, onFatal, member)
     const [kafka, text, http] = [broker.bootstrap, broker.text, broker.http].map(portOf)
     this.#ports = { kafka: kafka ?? 0, text: text ?? null, http: http ?? null }

@@ -15,6 +15,8 @@ import { checkUsers, type GivenUsers } from './users.ts'
 export interface BrokerStartOptions {
   /** `'memory'` (the default): gone with the broker. `{ dir }`: a data directory, made where it is missing, kept at the end. */
   readonly storage?: 'memory' | { readonly dir: string }
+  /** As with `--stateless`: everything is in an object store, and `wipe()` loses nothing. The store is a temporary folder until `close()`. */
+  readonly stateless?: boolean
   /** The Kafka port on 127.0.0.1; 0, the default, takes a free one. */
   readonly port?: number
   /** The text protocol's port: closed when left out or false, true or 0 for a free one. */
@@ -66,6 +68,8 @@ const embeddedConfigs: Readonly<Record<string, string>> = {
   // A partition costs a little at each start, and few groups fit into a program.
   'offsets.topic.num.partitions': '1',
 }
+/** Requests to a temporary folder cost nothing. */
+const statelessConfigs = { 'tidelog.flush': 'store', 'tidelog.store.ack.ms': '5' }
 const journalFileBytes = 4 * mib
 const memoryBytesDefault = 1024 * mib
 const callsDefault = 1000
@@ -74,6 +78,7 @@ const openFilesShare = 8
 
 const optionNames: ReadonlySet<string> = new Set([
   'storage',
+  'stateless',
   'port',
   'text',
   'http',
@@ -95,7 +100,13 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   }
   if (onFatal !== undefined && typeof onFatal !== 'function') throw wrongOption('onFatal must be a function.')
   const dir = directoryOf(options.storage ?? 'memory')
-  const broker = checkConfigs(options.configs ?? {}, embeddedConfigs)
+  const { stateless: isStateless = false } = options
+  if (typeof isStateless !== 'boolean') throw wrongOption(`stateless must be true or false, not ${shown(isStateless)}.`)
+  if (isStateless && dir !== null)
+    throw wrongOption('stateless has a temporary store, so it keeps no directory: leave out storage.')
+  const broker = checkConfigs(options.configs ?? {}, { ...embeddedConfigs, ...(isStateless && statelessConfigs) })
+  if (isStateless && broker.given.get('tidelog.flush') !== 'store')
+    throw wrongOption('stateless allows only diskless topics: leave out tidelog.flush.')
   const users = checkUsers(options.users)
   const [first] = users
   const tls = embeddedTls(options.tls, nodeClock.nowMs())
@@ -127,6 +138,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
       store: null,
       restore: false,
       takeOver: false,
+      ...(isStateless && { isStateless }),
       logLevel: logLevel === 'silent' ? 'fatal' : logLevel,
       broker,
     },

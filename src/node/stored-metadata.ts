@@ -187,7 +187,7 @@ export class StoredMetadata {
 }
 
 /** Whether clients were promised that the cluster survives the loss of all disks. */
-export function livesInStore({ topics, featureLevel }: Metadata): boolean {
+export function livesInStore({ topics, featureLevel, isStateless }: Metadata): boolean {
   if (featureLevel < diskless) return false
-  return [...topics.values()].some(({ replication }) => (replication.flush as string) === 'store')
+  return isStateless || [...topics.values()].some(({ replication }) => replication.flush === 'store')
 }

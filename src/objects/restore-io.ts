@@ -19,6 +19,8 @@ export interface RestoreIo {
   readonly outcomes?: TransactionOutcomes
   /** Go on where a part of the metadata log is missing. */
   readonly acceptDataLoss?: boolean
+  /** The directory is for a node with `--stateless`. Otherwise an ordinary cluster comes back, whatever it was before. */
+  readonly isStateless?: boolean
   /** For people: what could not be used. */
   readonly warn: (message: string) => void
 }

@@ -6,12 +6,14 @@
 
 import type { NodeId } from '../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../cluster/commands.ts'
-import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
+import { loadIdentity, type NodeIdentity, newIdentity, notStateless, saveIdentity } from '../cluster/identity.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
 import { KnownNodes, loadKnownNodes } from '../engine/joining/known-nodes.ts'
+import { identityOf } from '../engine/stateless/entry.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
+import type { Neighbors, StatelessFacts } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import type { Address } from '../platform/sockets/address.ts'
@@ -19,9 +21,11 @@ import { type Admitted, anyNode, type PeerAddress } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
-import { type PeerIdentity, Peers } from './peers/network.ts'
+import { PeerNeighbors } from './peers/neighbors.ts'
+import { type PeerIdentity, type PeerParts, Peers } from './peers/network.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import { type ClusterSettings, foundersOf, ownAddress } from './settings/cluster-settings.ts'
+import type { StatelessNode } from './stateless.ts'
 
 export interface ClusterOptions {
   readonly settings: ClusterSettings
@@ -36,6 +40,8 @@ export interface ClusterOptions {
   readonly onWait: (until: string | null) => void
   /** The process is to end: nobody waits for others then. */
   readonly signal: AbortSignal
+  /** With `--stateless`: decides what becomes of the data directory. */
+  readonly stateless?: Pick<StatelessNode, 'enter'> | undefined
 }
 
 /** The other nodes, whatever lies between. */
@@ -46,6 +52,8 @@ export interface ClusterPlace {
   readonly identity: NodeIdentity
   /** Answers who asks; `open` begins to talk. Closed by the caller. */
   readonly peers: PeerLinks
+  /** For a stateless node. */
+  readonly neighbors?: Neighbors
   /** Where they are others than those of a node in production. */
   readonly settings?: NodeSettings
   /** Lets other nodes join, and returns what has the connections follow the metadata. Left out where the nodes have no addresses. */
@@ -56,8 +64,8 @@ export interface ClusterPlace {
 export type EnterCluster = (options: ClusterOptions) => Promise<ClusterPlace | null>
 
 export async function enterCluster(options: ClusterOptions): Promise<(ClusterPlace & { peers: Peers }) | null> {
-  const { settings, disk } = options
-  let identity = await loadIdentity(disk)
+  const { settings, disk, stateless, clock } = options
+  let identity = stateless === undefined ? await loadIdentity(disk) : await statelessIdentityOf(options, stateless)
   if (identity === null && settings.join !== undefined) {
     identity = await join(settings.join, options)
     if (identity === null) return null
@@ -69,7 +77,13 @@ export async function enterCluster(options: ClusterOptions): Promise<(ClusterPla
     identity ??= await firstIdentity(peers, options)
     if (identity !== null) peers.introduce(introductionOf(identity))
     if (identity !== null && (await findOthers(peers, identity, others, options))) {
-      return { identity, peers, ...(settings.isOneMachine !== true && { attach: attachTo(peers, options) }) }
+      const neighbors = stateless !== undefined && { neighbors: new PeerNeighbors(peers, settings, clock) }
+      return {
+        identity,
+        peers,
+        ...neighbors,
+        ...(settings.isOneMachine !== true && { attach: attachTo(peers, options) }),
+      }
     }
     await peers.close()
     return null
@@ -81,7 +95,31 @@ export async function enterCluster(options: ClusterOptions): Promise<(ClusterPla
 
 const firstNodeId = 1 as NodeId
 
-function listen(options: ClusterOptions, nodeId: NodeId, self: Partial<PeerIdentity> | undefined): Promise<Peers> {
+/** A cluster that does not admit a stateless node in this time may have restarted in a later era. */
+const statelessJoinMs = 15_000
+
+/** Rejects with the reason of the signal when that comes first. */
+async function statelessIdentityOf(
+  options: ClusterOptions,
+  stateless: Pick<StatelessNode, 'enter'>,
+): Promise<NodeIdentity> {
+  const { settings, disk, random, clock, signal } = options
+  const unknown = settings.nodeId === anyNode && settings.join === undefined ? firstNodeId : settings.nodeId
+  for (;;) {
+    const nodeId = (await loadIdentity(disk))?.nodeId ?? unknown
+    const peers = await listen(options, nodeId, { stateless: { era: 0, phase: 'leaderless', isOverdue: false } })
+    const entry = await stateless.enter(nodeId, new PeerNeighbors(peers, settings, clock)).finally(() => peers.close())
+    if ('identity' in entry || settings.join === undefined) return identityOf(entry, { disk, random, nodeId })
+    const late = new AbortController()
+    const timer = clock.setTimer(statelessJoinMs, () => late.abort())
+    const limited = { ...options, signal: AbortSignal.any([signal, late.signal]) }
+    const identity = await join(settings.join, limited, entry.join.era).finally(() => timer.cancel())
+    if (identity !== null) return identity
+    signal.throwIfAborted()
+  }
+}
+
+function listen(options: ClusterOptions, nodeId: NodeId, self: PeerParts['self']): Promise<Peers> {
   const { settings, clock, random, log, transport } = options
   const { listen, secret, join: contacts } = settings
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
@@ -90,13 +128,17 @@ function listen(options: ClusterOptions, nodeId: NodeId, self: Partial<PeerIdent
 }
 
 /** The port is open meanwhile, as the node is dialled back. */
-async function join(contacts: readonly Address[], options: ClusterOptions): Promise<NodeIdentity | null> {
+async function join(
+  contacts: readonly Address[],
+  options: ClusterOptions,
+  statelessEra = notStateless,
+): Promise<NodeIdentity | null> {
   const { settings, disk, clock, random } = options
   const diskId = await joiningDiskId(disk, random)
-  const peers = await listen(options, settings.nodeId, { diskId })
+  const peers = await listen(options, settings.nodeId, { diskId, ...statelessFactsOf(statelessEra, 'empty') })
   try {
     const admitted = await askContacts(contacts, contact => askToJoin(peers, contact, clock), options)
-    return admitted === null ? null : await saveAdmission(disk, random, diskId, admitted)
+    return admitted === null ? null : await saveAdmission(disk, random, diskId, admitted, statelessEra)
   } finally {
     await peers.close()
   }
@@ -155,11 +197,15 @@ function attachTo(peers: Peers, { settings, disk, log }: ClusterOptions): NonNul
   }
 }
 
-const introductionOf = ({ clusterId, diskId, attempted }: NodeIdentity): PeerIdentity => ({
+const introductionOf = ({ clusterId, diskId, attempted, statelessEra }: NodeIdentity): PeerIdentity => ({
   clusterId,
   diskId,
   incarnation: attempted,
+  ...statelessFactsOf(statelessEra, 'leaderless'),
 })
+
+const statelessFactsOf = (era: number, phase: StatelessFacts['phase']) =>
+  era === notStateless ? {} : { stateless: { era, phase, isOverdue: false } }
 
 async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<NodeIdentity | null> {
   const { disk, clock, random, log, onWait, signal } = options

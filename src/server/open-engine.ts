@@ -12,15 +12,18 @@ import type { ClusterPlace } from './cluster.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
+import type { StatelessNode } from './stateless.ts'
 
 /** Null for a standalone node. */
 export async function openCluster(
   { settings, host, log, health, signal, opened }: Startup,
   disk: Disk,
   transport: PeerTransport | undefined,
+  stateless: StatelessNode | undefined,
 ): Promise<ClusterPlace | null> {
   const onWait = (until: string | null) => health.waiting(until)
-  const parts = { transport, disk, clock: nodeClock, random: nodeRandom, log, onWait, signal }
+  const parts = { transport, disk, clock: nodeClock, random: nodeRandom, log, onWait, signal, stateless }
+  if (settings.cluster === null) await stateless?.enterAlone()
   const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...parts })
   if (cluster !== null) opened.defer(() => cluster.peers.close())
   signal.throwIfAborted()
@@ -126,7 +129,7 @@ export class OpenEngine {
         storeTried: this.#storeChecked.promise,
       },
       place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
-      configs: { ...settings.broker, facts },
+      configs: { ...settings.broker, facts, isStateless: settings.isStateless === true },
       sizes: host.sizes,
       log,
       onFatal,

@@ -1,4 +1,5 @@
 /** The phases of a start that prepare what the engine stores on: the data directory, the object store, and a restore from it. */
+import { TidelogError } from '../base/errors.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -25,6 +26,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
   const lock = await takeDataDir(dataDir, {
     acceptDataLoss,
     restore: restore !== false,
+    isStateless: settings.isStateless === true,
     shards,
     disk,
     journalDir,
@@ -43,6 +45,12 @@ export async function openObjectStore({ settings, host, log, opened }: Startup):
   if (store !== null) opened.defer(() => store.close())
   if (host.disk === null && liesIn(settings.store, settings.dataDir)) {
     const url = storeText(settings.store)
+    if (settings.isStateless === true) {
+      throw new TidelogError(
+        'CONFIG',
+        `the store ${url} is inside the data directory, which --stateless may lose; choose another --store`,
+      )
+    }
     log.warn({ component: 'store' }, `the store ${url} is inside the data directory, and would be lost with it`)
   }
   return store
@@ -50,7 +58,8 @@ export async function openObjectStore({ settings, host, log, opened }: Startup):
 
 /** Checks the node id against the data directory. A directory that is to be restored is checked after the restore. */
 export async function checkNodeId(startup: Startup): Promise<void> {
-  if (startup.host.disk === null && !startup.settings.restore) await settleId(startup)
+  const { restore, isStateless = false } = startup.settings
+  if (startup.host.disk === null && (isStateless || !restore)) await settleId(startup)
 }
 
 export async function openDisk({ settings, host, log, signal }: Startup, addOns: AddOns | null): Promise<Disk> {
@@ -79,7 +88,7 @@ export async function restoreFromStore(
 ): Promise<void> {
   const { settings, host, log, health, signal } = startup
   const { store, disk, transport } = parts
-  if (store === null || host.disk !== null) return
+  if (store === null || host.disk !== null || settings.isStateless === true) return
   const onWait = (until: string | null) => health.waiting(until)
   await settleStore({ settings, store, disk, transport, clock: nodeClock, random: nodeRandom, log, onWait, signal })
   if (settings.restore) await settleId(startup)

@@ -25,6 +25,7 @@ import { openTls, peerTransport } from './open-tls.ts'
 import { type ClusterSettings, registeredAddresses } from './settings/cluster-settings.ts'
 import { openToAll, type Settings } from './settings/settings.ts'
 import type { Startup } from './startup.ts'
+import { type Reopening, StatelessNode } from './stateless.ts'
 
 const never = new AbortController().signal
 const unregistered = 'the node has yet to register with the cluster'
@@ -38,6 +39,8 @@ export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
   readonly signal?: AbortSignal
   /** A process of its own when left out. */
   readonly host?: Host
+  /** Required with `--stateless`. */
+  readonly reopening?: Reopening | undefined
 }
 
 interface ServerParts {
@@ -45,6 +48,7 @@ interface ServerParts {
   readonly engine: OpenEngine
   readonly authenticator: Authenticator
   readonly listeners: Listeners
+  readonly stateless: StatelessNode | undefined
 }
 
 export class Server implements AsyncDisposable {
@@ -86,7 +90,8 @@ export class Server implements AsyncDisposable {
     const disk = await openDisk(startup, addOns)
     const transport = await peerTransport(startup, tls)
     await restoreFromStore(startup, { store, disk, transport })
-    const cluster = await openCluster(startup, disk, transport)
+    const stateless = StatelessNode.of(startup, store, disk, options.reopening)
+    const cluster = await openCluster(startup, disk, transport, stateless)
 
     let kafka: KafkaDoors | null = null
     let listeners: Listeners | null = null
@@ -102,6 +107,8 @@ export class Server implements AsyncDisposable {
       },
       ...(intercept === undefined ? {} : { intercept }),
     })
+    stateless?.watch(engine.backend.engine, cluster?.neighbors ?? null)
+    opened.defer(() => stateless?.unwatch())
     const authenticator = openUsers(() => engine.backend.engine.security, startup)
     if (cluster === null) await settleUsers(startup, engine, authenticator)
     await engine.checkStore('recovered')
@@ -116,7 +123,7 @@ export class Server implements AsyncDisposable {
         kafka = bound
       },
     })
-    const parts = { health, engine, authenticator, listeners }
+    const parts = { health, engine, authenticator, listeners, stateless }
     if (settings.cluster !== null) await register(startup, settings.cluster, parts)
 
     watchCluster(health, engine.backend.engine, nodeClock)
@@ -151,6 +158,17 @@ export class Server implements AsyncDisposable {
     return this.#parts.engine.swap(change)
   }
 
+  /** Of a standalone stateless node: empties its disk, and starts from the store behind the same listeners. See `swap`. */
+  async wipe(disk: Disk): Promise<void> {
+    const { stateless } = this.#parts
+    stateless?.unwatch()
+    await this.swap(async () => {
+      await stateless?.enterAlone('outdated')
+      return disk
+    })
+    stateless?.watch(this.engine, null)
+  }
+
   /** Closes all connections of Kafka clients, as a network does that fails. */
   dropConnections(): void {
     this.#parts.listeners.kafka.dropConnections()
@@ -171,6 +189,7 @@ export class Server implements AsyncDisposable {
     if (this.#closing === null) {
       // Load balancers learn of it before anything else.
       this.#parts.health.stopping()
+      this.#parts.stateless?.unwatch()
       this.#parts.listeners.http?.stop()
     }
     this.#closing ??= this.#opened.disposeAsync()

@@ -77,6 +77,8 @@ export function define(program: Command): void {
     .option('--rack <NAME,…>', 'racks, given to the nodes in turn: a,b,c', collect(parseRacks))
     .option('--set <NAME=VALUE>', 'a broker config for all nodes; may be repeated', collect(parsePair))
     .addOption(new Option('--log-level <LEVEL>', 'log level of the nodes').choices(logLevels).default('warn'))
+    .option('--store <URL>', 'the object store of all nodes: s3://BUCKET/PREFIX?region=REGION, or a directory')
+    .option('--stateless', 'keep everything in --store; the data directories may be deleted')
     .option('--no-restart', 'do not restart a node that exits (default: restart it after a second)')
     .action(async flags => {
       process.exitCode = await (await import('./start.ts')).startCluster(flags)

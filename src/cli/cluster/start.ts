@@ -26,6 +26,8 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly httpPort?: number | 'off'
   readonly peerPort?: number
   readonly restart: boolean
+  readonly store?: string
+  readonly stateless?: boolean
   readonly set?: readonly (readonly [string, string])[]
   readonly rack?: readonly (readonly string[])[]
   readonly logLevel: LogLevel
@@ -35,15 +37,20 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
 export async function startCluster(flags: ClusterStartFlags, program = ownProgram()): Promise<number> {
   const startedMs = performance.now()
   const { dataDir } = flags
+  if (flags.stateless === true && (flags.store ?? process.env['TIDELOG_STORE']) === undefined) {
+    throw new CliError(exitCodes.config, '--stateless keeps everything in an object store: add --store URL')
+  }
   const nodes = await findRoom({
     ...flags,
     textPort: flags.textPort ?? null,
     httpPort: flags.httpPort ?? null,
     peerPort: flags.peerPort ?? null,
   })
-  await takeFolders(dataDir, nodes)
+  await takeFolders(dataDir, nodes, flags.stateless === true)
   const more = [
     ...(flags.set ?? []).flatMap(([name, value]) => ['--set', `${name}=${value}`]),
+    ...(flags.store === undefined ? [] : ['--store', flags.store]),
+    ...(flags.stateless === true ? ['--stateless'] : []),
     '--log-level',
     flags.logLevel,
   ]
@@ -130,14 +137,15 @@ async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
 }
 
 /** Made before any node is started: how many there are says how many nodes the cluster has. */
-async function takeFolders(dataDir: string, nodes: readonly LocalNode[]): Promise<void> {
+async function takeFolders(dataDir: string, nodes: readonly LocalNode[], isStateless: boolean): Promise<void> {
   await makeDataDir(dataDir)
   const names = await readdir(dataDir)
   const used: string[] = []
   for (const name of names.filter(each => /^node-\d+$/.test(each))) {
     if ((await readdir(join(dataDir, name))).length > 0) used.push(name)
   }
-  const problem = directoryProblem(dataDir, names, used, nodes.length)
+  // The directory of a stateless node may have been deleted.
+  const problem = directoryProblem(dataDir, names, isStateless ? [] : used, nodes.length)
   if (problem !== null) throw new CliError(exitCodes.config, problem)
   for (const { nodeId } of nodes) await makeDataDir(join(dataDir, folderOf(nodeId)))
 }

@@ -9,12 +9,14 @@
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
+import type { Discard } from '../../engine/stateless/entry.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Logger } from '../../server/logging/log.ts'
 import type { Doors } from '../../server/open-listeners.ts'
 import { isInImage, isSupervised } from '../../server/settings/environment.ts'
 import { readSettings } from '../../server/settings/settings.ts'
 import { settingsOfShard, shardPlaceIn } from '../../server/settings/shards.ts'
+import type { Reopening } from '../../server/stateless.ts'
 import { tellMachine } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
@@ -54,16 +56,32 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)
   try {
     const { Server } = await import('../../server/server.ts')
-    await using server = await Server.open({ settings, log, onFatal, signal: unwanted.signal })
-    // Whoever waited for the line may be gone; that ends nothing.
+    // Whoever waited for the ready line may be gone; that ends nothing.
     process.stdout.on('error', () => undefined)
-    process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
-    keepCompiled()
-    const signal = await stopped
-    log.info({ component: 'server', signal }, 'stopping: finishing in-flight requests')
-    await server.close()
-    log.info({ component: 'server' }, 'stopped')
-    return exitCodes.ok
+    // A stateless node that has to give up its data directory is closed, and opened again.
+    for (let discard: Discard | null = null; ; ) {
+      const discarded = Promise.withResolvers<Discard>()
+      const over = new AbortController()
+      discarded.promise.then(() => over.abort())
+      const reopening: Reopening = { discard, onDiscard: discarded.resolve }
+      const signal = AbortSignal.any([unwanted.signal, over.signal])
+      try {
+        await using server = await Server.open({ settings, log, onFatal, signal, reopening })
+        process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
+        keepCompiled()
+        await Promise.race([stopped, discarded.promise])
+        if (!over.signal.aborted) {
+          log.info({ component: 'server', signal: await stopped }, 'stopping: finishing in-flight requests')
+          await server.close()
+          log.info({ component: 'server' }, 'stopped')
+          return exitCodes.ok
+        }
+      } catch (error) {
+        if (!over.signal.aborted) throw error
+      }
+      unwanted.signal.throwIfAborted()
+      discard = await discarded.promise
+    }
   } catch (error) {
     if (!unwanted.signal.aborted || error !== unwanted.signal.reason) return refuse(error)
     log.info({ component: 'server', signal: await stopped }, 'stopped before it was ready')

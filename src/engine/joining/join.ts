@@ -7,7 +7,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
-import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
+import { type NodeIdentity, newIdentity, notStateless, randomId, saveIdentity } from '../../cluster/identity.ts'
 import { noDisk } from '../../cluster/losses.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
@@ -73,8 +73,9 @@ export async function saveAdmission(
   random: Random,
   diskId: DiskId,
   admitted: Admitted,
+  statelessEra = notStateless,
 ): Promise<NodeIdentity> {
   const { clusterId, nodeId, nodes } = admitted
   await savePeersFile(disk, nodes, diskId)
-  return saveIdentity(disk, { ...newIdentity(random, nodeId), clusterId, diskId, isGuest: true })
+  return saveIdentity(disk, { ...newIdentity(random, nodeId), clusterId, diskId, isGuest: true, statelessEra })
 }

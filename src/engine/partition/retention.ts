@@ -43,6 +43,8 @@ export class PartitionRetention {
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }
     if (offset > state.logStartOffset) await this.#advanceStart(offset)
+    // Otherwise a restart from the store could bring the records back.
+    if (state.record?.config.flush === 'store') await state.node.stored.wait(state.node.metadata.applied, storedMsMax)
     if (state.isClosed) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', logStartOffset: -1 as Offset }
     return { error: 'NONE', logStartOffset: state.logStartOffset }
   }
@@ -105,6 +107,8 @@ export class PartitionRetention {
     }
   }
 }
+
+const storedMsMax = 10_000
 
 const noLimits: RetentionRules = { retentionMs: -1, retentionBytes: -1 }
 

@@ -55,6 +55,11 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
     kept: id => kept.get(partitionKey(id)) as Kept,
     highWatermark: copy.highWatermark,
   })
+  if (io.isStateless === true) {
+    metadata.isStateless = true
+    // No record is lost, so groups and transactions have nothing to make up for.
+    if (io.acceptDataLoss !== true) metadata.restoredFrom = 0
+  }
   const { lastIndex, lastTerm } = copy.saved
   const snapshot = {
     index: (lastIndex + 1) as LogIndex,
@@ -64,7 +69,14 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
     checksum: 0,
   }
   await saveWhole(disk, 'metadata', metadataFile, toFile(snapshot, { term: snapshot.term, votedFor: null }))
-  await saveIdentity(disk, { ...identity, nodeId: self.nodeId, confirmed: incarnation, attempted: incarnation })
+  const mode = io.isStateless === true && { statelessEra: era }
+  await saveIdentity(disk, {
+    ...identity,
+    ...mode,
+    nodeId: self.nodeId,
+    confirmed: incarnation,
+    attempted: incarnation,
+  })
   return { nodeId: self.nodeId, era, topics }
 }
 

@@ -11,7 +11,7 @@ import type { Settings } from '../settings/settings.ts'
  * the others. Nobody else may be using the directory.
  */
 export async function settleNodeId(
-  { dataDir, nodeId: given, cluster }: Settings,
+  { dataDir, nodeId: given, cluster, isStateless }: Settings,
   warn: (message: string) => void,
 ): Promise<void> {
   if (given === null) return
@@ -19,7 +19,7 @@ export async function settleNodeId(
   const disk = nodeDisk(dataDir)
   const identity = await loadIdentity(disk)
   if (identity === null) {
-    if (cluster === null) await saveIdentity(disk, newIdentity(nodeRandom, nodeId))
+    if (cluster === null && isStateless !== true) await saveIdentity(disk, newIdentity(nodeRandom, nodeId))
     return
   }
   if (identity.nodeId === nodeId) return

@@ -2,6 +2,10 @@
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { keptFolder } from '../../backup/keeping-disk.ts'
+import { TidelogError } from '../../base/errors.ts'
+import { discardedEra, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
+import { statelessIdentity } from '../../engine/stateless/directory.ts'
+import { nodeDisk } from '../../platform/disk/disk.ts'
 import { checkOwner, checkShards, checkWhole } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
 import { checkDisk, type DiskLabel } from './disks.ts'
@@ -13,6 +17,7 @@ export interface TakeOptions {
   readonly acceptDataLoss: boolean
   /** Whether a restore that was cut off may be begun anew. */
   readonly restore?: boolean
+  readonly isStateless?: boolean
   /** How many shards the machine has (`server/settings/shards.ts`). */
   readonly shards?: number
   /** Which of several data disks it is. */
@@ -27,7 +32,15 @@ export interface TakeOptions {
  */
 export async function takeDataDir(
   dataDir: string,
-  { acceptDataLoss, restore = false, shards = 1, disk = null, journalDir = null, warn }: TakeOptions,
+  {
+    acceptDataLoss,
+    restore = false,
+    isStateless = false,
+    shards = 1,
+    disk = null,
+    journalDir = null,
+    warn,
+  }: TakeOptions,
 ): Promise<DataDirLock> {
   const path = resolve(dataDir)
   await makeDataDir(path)
@@ -42,7 +55,11 @@ export async function takeDataDir(
   try {
     const journal = await takeJournalDir(path, journalDir, acceptDataLoss)
     if (journal !== null) locks.push(journal.lock)
-    await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
+    if (isStateless) await checkStateless(path)
+    else {
+      await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
+      await checkOrdinary(path)
+    }
     await journal?.bind()
   } catch (error) {
     await release()
@@ -52,4 +69,24 @@ export async function takeDataDir(
   await rm(join(path, keptFolder), { recursive: true, force: true })
   for (const { gap } of locks) if (gap !== null) warn(gap)
   return { ...lock, release }
+}
+
+/** A stateless node needs nothing of a directory that is not whole, and has it emptied. */
+async function checkStateless(path: string): Promise<void> {
+  const disk = nodeDisk(path)
+  const identity = await statelessIdentity(disk)
+  if (identity === null) return
+  try {
+    await checkWhole(path, { acceptDataLoss: false, restore: false })
+  } catch (error) {
+    if (!(error instanceof TidelogError && error.code === 'CORRUPT')) throw error
+    await saveIdentity(disk, { ...identity, statelessEra: discardedEra })
+  }
+}
+
+/** Whatever is wrong with an identity that cannot be read is reported when it is needed. */
+async function checkOrdinary(path: string): Promise<void> {
+  const identity = await loadIdentity(nodeDisk(path)).catch(() => null)
+  if (identity === null || identity.statelessEra === notStateless) return
+  throw new TidelogError('CONFIG', `data directory ${path}: belongs to a stateless cluster; start with --stateless`)
 }

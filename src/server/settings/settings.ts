@@ -27,6 +27,7 @@ import { derivedListeners, withoutUnknownVariables } from './kafka-variables.ts'
 import { isOfListener, listenersNamedIn, ownSettingsOf } from './listener-settings.ts'
 import { withinMemory } from './memory-limit.ts'
 import { shardsMax } from './shards.ts'
+import { statelessDefaults, statelessProblems } from './stateless.ts'
 import { ownFiles, readTls, type TlsConfig, type TlsSettings, tlsConfigs } from './tls-settings.ts'
 
 export interface Settings {
@@ -71,6 +72,8 @@ export interface Settings {
   readonly restore: boolean | ClusterName
   /** The cluster's history in the store goes on from here, whoever else seems to be alive. */
   readonly takeOver: boolean
+  /** The object store has everything, and the data directory may be lost. Left out for false. */
+  readonly isStateless?: boolean
   readonly logLevel: LogLevel
   readonly broker: BrokerConfigs
 }
@@ -274,6 +277,12 @@ export const optionTable = [
     help: 'the object store for tiered storage (topics with remote.storage.enable): s3://BUCKET/PREFIX?region=REGION, or a directory; off starts without the previous store',
   },
   {
+    name: 'stateless',
+    value: null,
+    default: 'false',
+    help: 'keep all records and metadata in --store; the data directory is a cache, and any or all of them may be deleted',
+  },
+  {
     name: 'restore',
     value: 'CLUSTER',
     isValueOptional: true,
@@ -448,6 +457,7 @@ function interpret(
     store: readStore(find('store'), errors),
     restore: read('restore', parseRestore) ?? false,
     takeOver: read('take-over', parseSwitch),
+    ...(read('stateless', parseSwitch) === true && { isStateless: true }),
     logLevel: read('log-level', parseLogLevel),
   }
   if (insecureListen === false) {
@@ -469,8 +479,10 @@ function interpret(
   const ofStore = settings.restore !== false ? 'restore' : settings.takeOver ? 'take-over' : null
   if (ofStore !== null && !hasStore && errors.length === 0)
     errors.push(`${ofStore} needs the store of the cluster: add --store URL.`)
-  const configs = readBrokerConfigs(places, errors)
+  const withDefaults = settings.isStateless === true ? [...places, statelessDefaults] : places
+  const configs = readBrokerConfigs(withDefaults, errors)
   if (configs === null) return null
+  if (settings.isStateless === true && errors.length === 0) errors.push(...statelessProblems(settings, configs))
   if (configs.topicDefaults.get('tidelog.flush')?.value === 'store' && !hasStore && errors.length === 0)
     errors.push('tidelog.flush=store needs an object store: add --store URL.')
   const jaas = readJaasUsers(
@@ -482,7 +494,7 @@ function interpret(
     },
     findings,
   )
-  const broker = jaas.configs.length === 0 ? configs : readBrokerConfigs([...places, jaas.configs], errors)
+  const broker = jaas.configs.length === 0 ? configs : readBrokerConfigs([...withDefaults, jaas.configs], errors)
   if (errors.length > 0 || broker === null) return null
   return { ...(settings as Omit<Settings, 'broker'>), broker, ...(jaas.users.length > 0 && { jaasUsers: jaas.users }) }
 }

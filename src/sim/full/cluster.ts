@@ -82,6 +82,7 @@ export class NodesCluster {
       scheduler: this.scheduler,
       prng: this.prng.fork(),
       links: this.links,
+      isStateless: this.plan.wishes.isStateless === true,
       bucket: this.bucket,
       configs: { ...configs, hasStore },
       onBroken: (kind, text) => this.broken(kind, text),
@@ -197,9 +198,11 @@ export class NodesCluster {
 
   /** The newest that any node has applied, also one that has ended since. */
   get metadata(): Metadata | null {
+    const era = () => this.#newest?.era ?? 0
     for (const { life } of this.machines.values()) {
       const known = life?.engine?.node.metadata
-      if (known !== undefined && known.applied >= (this.#newest?.applied ?? 0)) this.#newest = known
+      if (known !== undefined && (known.era - era() || known.applied - (this.#newest?.applied ?? 0)) >= 0)
+        this.#newest = known
     }
     return this.#newest
   }
@@ -249,6 +252,14 @@ export class NodesCluster {
     return nodeId
   }
 
+  /** A stateless node that is no founder. It finds the others by itself, and nobody gives it an id. */
+  addStateless(): NodeId {
+    const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
+    this.#machines.set(nodeId, this.#newMachine(nodeId))
+    this.start(nodeId)
+    return nodeId
+  }
+
   /** Kills a machine for good: clients and checks no longer know it. The metadata keeps the node until the scenario removes it. */
   takeAway(nodeId: number): Machine {
     const machine = this.machine(nodeId)
@@ -275,6 +286,13 @@ export class NodesCluster {
     if (this.machine(nodeId).life === null) return
     this.count('kills')
     this.machine(nodeId).kill()
+  }
+
+  /** Kills a stateless node, and takes its disk away. */
+  wipe(nodeId: number): void {
+    this.kill(nodeId)
+    this.count('disks lost')
+    this.machine(nodeId).loseDisk()
   }
 
   losePower(nodeId: number): void {

@@ -16,6 +16,8 @@ import type { BrokerEvent } from '../../engine/api/events.ts'
 import { Engine } from '../../engine/engine.ts'
 import { KnownNodes, loadPeersFile } from '../../engine/joining/known-nodes.ts'
 import type { EngineHooks } from '../../engine/settings.ts'
+import { type Discard, type EntryParts, enterStateless, identityOf } from '../../engine/stateless/entry.ts'
+import { StatelessWatch } from '../../engine/stateless/watch.ts'
 import { topicsFolder } from '../../log/paths.ts'
 import type { Link, Links } from '../../node/links.ts'
 import type { NodeSettings } from '../../node/ports.ts'
@@ -34,6 +36,7 @@ export interface MachineParts {
   /** Of its disk, on a good day: 1 for one whose syncs take a millisecond or two. */
   readonly slowness: number
   readonly links: Links
+  readonly isStateless: boolean
   readonly bucket: SimulatedBucket | null
   readonly tuning: NodeTuning
   readonly scrub: ScrubSettings | null
@@ -79,6 +82,8 @@ export class Machine {
   hasJoined = false
   /** It starts standalone, without `--peers`. */
   isAlone = false
+  /** As a stateless node without a directory, it restarts the cluster whatever the others do. */
+  guessesWrong = false
   /** Files that the simulator has corrupted, until they are repaired. */
   readonly corrupted = new Set<string>()
   /** What its nodes have logged about a missing majority, a recovery or a restore. */
@@ -137,6 +142,12 @@ export class Machine {
     await saveIdentity(disk, { ...((await loadIdentity(disk)) as NodeIdentity), ...ofOlderState })
   }
 
+  /** While it is down. */
+  loseDisk(): void {
+    this.#newDisk()
+    this.diskId = null
+  }
+
   #newDisk(): MemoryDisk {
     this.#parts.scheduler.note('gets an empty disk', `node ${this.nodeId}`, 0, 0)
     this.#files = new FileSystem()
@@ -144,7 +155,8 @@ export class Machine {
     return new MemoryDisk({ files: this.#files, prng: this.#parts.prng.fork() })
   }
 
-  start(): void {
+  /** `discard`: a stateless node starts again in the same process. */
+  start(discard: Discard | null = null): void {
     if (this.#life !== null) return
     const { scheduler, onBroken } = this.#parts
     const life: Life = {
@@ -165,7 +177,7 @@ export class Machine {
     }
     this.#life = life
     scheduler.note('starts', `node ${this.nodeId}`, 0, 0)
-    this.#open(life).catch(error => {
+    this.#open(life, discard).catch(error => {
       if (!life.isOver && !this.mayBeRefused) onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
     })
   }
@@ -198,7 +210,7 @@ export class Machine {
     if (!life.isOver) this.#end('stops', ended => void ended.disk.kill())
   }
 
-  async #open(life: Life): Promise<void> {
+  async #open(life: Life, discard: Discard | null): Promise<void> {
     const { nodeId, scheduler, prng, links, bucket, tuning, scrub, settings, configs, onBroken } = this.#parts
     const isAlive = () => !life.isOver
     const clock = { ...scheduler.clock(isAlive), nowMs: () => scheduler.wallMs + this.skewMs }
@@ -243,8 +255,11 @@ export class Machine {
       life.isServing = true
       return
     }
-    const identity = (await loadIdentity(life.disk)) as NodeIdentity
     const link: Link = links.linkOf(nodeId, clock)
+    const identity =
+      this.#parts.isStateless && io.store !== undefined
+        ? await this.#enter({ disk: life.disk, store: io.store, clock, random, discard }, link)
+        : ((await loadIdentity(life.disk)) as NodeIdentity)
     const founders = this.hasJoined ? [] : link.addresses.map(({ nodeId }) => ({ nodeId, ...firstAddressOf(nodeId) }))
     const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(life.disk) : null
     const atStart = saved?.nodes ?? founders
@@ -262,11 +277,40 @@ export class Machine {
       )
     life.known = known
     engine.onApplied = () => known.follow(engine.node)
+    if (this.#parts.isStateless && io.store !== undefined) {
+      const onDiscard = (why: Discard, sentence: string) => {
+        this.#end(`starts again (${sentence})`, ended => void ended.disk.kill())
+        this.start(why)
+      }
+      new StatelessWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
+      engine.onChange(() => link.refuseDisks(engine.node.metadata.lostDisks))
+    }
     engine.onRenamed = meet
     meet()
     engine.begin([{ name: 'kafka', host: `node-${nodeId}`, port: 9092 }])
     await engine.whenRegistered
     life.isServing = true
+  }
+
+  async #enter(
+    io: Pick<EntryParts, 'disk' | 'store' | 'clock' | 'random' | 'discard'>,
+    link: Link,
+  ): Promise<NodeIdentity> {
+    const { nodeId, scheduler } = this.#parts
+    const note = (message: string) => scheduler.note('report', `node ${nodeId} ${message}`, 0, 0)
+    const parts = {
+      ...io,
+      nodeId,
+      named: null,
+      signal: new AbortController().signal,
+      info: note,
+      warn: note,
+      onWait: note,
+    }
+    const entry = await enterStateless({ ...parts, neighbors: this.guessesWrong ? null : link })
+    const identity = await identityOf(entry, parts)
+    this.diskId = identity.diskId
+    return identity
   }
 
   #end(how: string, stop: (life: Life) => void): void {

@@ -10,6 +10,7 @@ import { copyMutated } from '../single/mutants.ts'
 import { joinMutants } from './join-mutants.ts'
 import { leavingMutants } from './leaving/mutants.ts'
 import { rackMutants } from './rack-mutants.ts'
+import { statelessMutants } from './stateless-mutants.ts'
 
 export interface NodesMutant {
   readonly name: string
@@ -29,6 +30,7 @@ const ownClock: Edit = {
 }
 
 export const nodesMutants: readonly NodesMutant[] = [
+  ...statelessMutants,
   {
     name: 'keeps the files of cache copies at a start',
     scenario: 'nodes-roles',

@@ -17,6 +17,10 @@ export interface Wishes {
   readonly hasTransactions?: boolean
   /** The nodes are in three racks, and so are consumers of the transactional topic. */
   readonly hasRacks?: boolean
+  /** There are consumer groups, too. */
+  readonly hasGroups?: boolean
+  /** The nodes run with `--stateless`, and so have a store. */
+  readonly isStateless?: boolean
   /** There is a compacted topic, too. */
   readonly hasTable?: boolean
   /** There is a topic that wants all nodes, too, and the journals are short. */
@@ -57,7 +61,7 @@ export interface Plan {
 
 export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
   const { hasTable = false, hasStrict = false, hasEverything = false, storeShare = 0, fiveShare = 0 } = wishes
-  const hasStore = prng.chance(storeShare)
+  const hasStore = prng.chance(storeShare) || wishes.isStateless === true
   const roles = wishes.roles?.(prng) ?? null
   return {
     wishes,

@@ -61,6 +61,7 @@ export class NodesRun extends NodesCluster {
     const { hasEverything = false, hasTransactions = hasEverything, hasTable = hasEverything } = wishes
     this.#features = [
       ...(hasEverything ? [new Groups(this), new Retention(this), new Ends(this, this.#door)] : []),
+      ...(wishes.hasGroups === true ? [new Groups(this)] : []),
       ...(hasTransactions ? transactionalFeatures(this) : []),
       ...(hasTable ? [new Table(this)] : []),
       ...(wishes.hasStrict === true ? [strictTopic(this)] : []),
@@ -80,7 +81,7 @@ export class NodesRun extends NodesCluster {
     const nodeIds = beginsAlone ? [1] : this.nodeIds
     this.machine(1).isAlone = beginsAlone
     for (const nodeId of nodeIds) {
-      await this.format(nodeId, nodeId === 1 ? 'founder' : 'joins')
+      if (plan.wishes.isStateless !== true) await this.format(nodeId, nodeId === 1 ? 'founder' : 'joins')
       this.machine(nodeId).start()
     }
     const isComplete = () =>
@@ -114,7 +115,8 @@ export class NodesRun extends NodesCluster {
 
   #watchStore(): void {
     const { bucket, scheduler } = this
-    if (bucket === null) return
+    // That oracle follows one history of the metadata.
+    if (bucket === null || this.plan.wishes.isStateless === true) return
     const newest = () => this.metadata
     const oracle = new ArchiveOracle({
       bucket,

@@ -9,6 +9,7 @@ import { lossScenarios } from './loss-scenarios.ts'
 import { operatorScenarios } from './operator-scenarios.ts'
 import { rackScenarios } from './rack-scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
+import { statelessScenarios } from './stateless-scenarios.ts'
 
 /** Until a node counts as gone, and others have its part. */
 const awayLimitMs = 30_000
@@ -82,6 +83,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...[transactions, compaction, oneAway],
   ...operatorScenarios,
   ...lossScenarios,
+  ...statelessScenarios,
   ...disklessScenarios,
   ...balanceScenarios,
   ...joinScenarios,

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type EmbeddedBroker, startBroker } from './broker.ts'
+import { startCluster } from './cluster.ts'
+
+async function valuesOf(broker: Pick<EmbeddedBroker, 'read'>, topic: string): Promise<string[]> {
+  const values: string[] = []
+  for await (const { value } of broker.read(topic)) values.push(String(value))
+  return values
+}
+
+test('a stateless broker has its records and users after a wipe', async () => {
+  await using broker = await startBroker({ stateless: true })
+  await broker.createTopic('orders')
+  await broker.produce('orders', { value: 'before' })
+  await broker.addUser('alice', 'a long password')
+  const { diskId } = broker.engine.identity
+  await broker.wipe()
+  assert.notEqual(broker.engine.identity.diskId, diskId)
+  await broker.produce('orders', { value: 'after' })
+  assert.deepEqual(await valuesOf(broker, 'orders'), ['before', 'after'])
+  assert.deepEqual([...broker.engine.node.metadata.security.users.keys()], ['alice'])
+  const replicated = broker.createTopic('local', { configs: { 'tidelog.flush': 'sync' } })
+  await assert.rejects(replicated, { code: 'REFUSED', message: /stateless/ })
+  await assert.rejects(broker.reset(), { code: 'REFUSED' })
+})
+
+test('a stateless cluster has its records after a wipe of one broker, and of all', async () => {
+  await using cluster = await startCluster({ stateless: true })
+  await cluster.createTopic('orders')
+  await cluster.broker(1).produce('orders', { value: 'one' })
+  await cluster.wipe(await cluster.writerOf('orders', 0))
+  await cluster.broker(await cluster.writerOf('orders', 0)).produce('orders', { value: 'two' })
+  assert.equal(await cluster.add(), 4)
+  await cluster.wipe()
+  const writer = cluster.broker(await cluster.writerOf('orders', 0))
+  await writer.produce('orders', { value: 'three' })
+  assert.deepEqual(await valuesOf(writer, 'orders'), ['one', 'two', 'three'])
+})
+
+test('wipe() is refused where it would lose everything', async () => {
+  await using broker = await startBroker()
+  await assert.rejects(broker.wipe(), { code: 'USAGE', message: /stateless: true/ })
+})

@@ -1,0 +1,93 @@
+/**
+ * What a stateless node without a controller does: join the nodes that have one, restart the cluster from the object store, or wait.
+ *
+ * A restart fences every older era, so a wrong decision costs a pause and no record. The rules only have to make restarts rare, and let
+ * one happen whenever a majority of the founders (`--peers`) can reach each other.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { Neighbor, StatelessFacts } from '../../io/network.ts'
+import type { ClusterId } from '../../objects/keys.ts'
+import { nodesText } from '../recovery/majority-watch.ts'
+
+/** Without a controller for this long, a node is overdue: no election takes that long. */
+export const overdueMs = 10_000
+/** Running nodes that are not founders connect within this time, and say whether they have a controller. */
+export const listenMs = 2000
+
+/** The newest era of the cluster in the store. */
+export interface StoredCluster {
+  readonly clusterId: ClusterId
+  readonly era: number
+}
+
+export interface Situation {
+  readonly nodeId: NodeId
+  readonly self: StatelessFacts
+  /** How long this node has been without a controller. */
+  readonly waitedMs: number
+  /** The nodes of `--peers`; only they restart a cluster. */
+  readonly founders: readonly NodeId[]
+  /** The other nodes that respond. */
+  readonly neighbors: readonly Neighbor[]
+  /** Null for an empty store. */
+  readonly stored: StoredCluster | null
+}
+
+export type Decision =
+  | { readonly do: 'join'; readonly cluster: StoredCluster }
+  /** With an empty store this founds the cluster. */
+  | { readonly do: 'restart' }
+  | { readonly do: 'wait'; readonly until: string }
+  | { readonly do: 'refuse'; readonly why: string }
+
+export function decide(situation: Situation): Decision {
+  const { neighbors, stored } = situation
+  const others = neighbors.flatMap(({ stateless, ...rest }) => (stateless === null ? [] : [{ ...rest, ...stateless }]))
+  const ordinary = neighbors.find(({ stateless, clusterId }) => stateless === null && clusterId !== null)
+  if (ordinary !== undefined && others.length === 0) {
+    return refuse(
+      `node ${ordinary.nodeId} belongs to a cluster that is not stateless; start this node without --stateless`,
+    )
+  }
+  for (const { nodeId, phase, clusterId, era } of others) {
+    if (phase !== 'led') continue
+    if (stored?.clusterId !== clusterId || era > stored.era) {
+      return refuse(`the object store does not have the cluster of node ${nodeId}; give all nodes the same --store`)
+    }
+    if (era === stored.era) return { do: 'join', cluster: stored }
+  }
+  const restoring = others.find(({ phase }) => phase === 'restoring')
+  if (restoring !== undefined) return wait(`node ${restoring.nodeId} is starting the cluster from the object store`)
+  return restartOrWait(situation, others)
+}
+
+type Other = StatelessFacts & { readonly nodeId: NodeId }
+
+function restartOrWait({ nodeId, self, waitedMs, founders, stored }: Situation, others: readonly Other[]): Decision {
+  if (!founders.includes(nodeId)) return wait('a node of the cluster must have a controller')
+  const present = [{ nodeId, ...self }, ...others].filter(one => founders.includes(one.nodeId))
+  const absent = founders.filter(id => !present.some(one => one.nodeId === id))
+  // An absent node may be founding a cluster in the same store.
+  if (absent.length > 0 && stored === null) {
+    return wait(`${nodesText(absent)} must respond before a new cluster can be formed`)
+  }
+  if (absent.length * 2 >= founders.length) {
+    return wait(`a majority of --peers must respond, but ${nodesText(absent)} cannot be reached`)
+  }
+  const isElecting = ({ phase, isOverdue }: StatelessFacts) => phase === 'led' || (phase === 'leaderless' && !isOverdue)
+  const mayElect = [self, ...others].some(isElecting) || (absent.length > 0 && !present.some(one => one.isOverdue))
+  if (mayElect || (stored !== null && waitedMs < listenMs))
+    return wait('the other nodes may still have or elect a controller')
+  // Two clusters that share a store would take it from each other in turns.
+  const candidates = present.filter(({ phase }) => phase !== 'fenced').map(one => one.nodeId)
+  if (candidates.length === 0) {
+    return wait(
+      'the cluster was restarted from its store by nodes that cannot be reached; restart this node to take it back',
+    )
+  }
+  const first = Math.min(...candidates)
+  return first === nodeId ? { do: 'restart' } : wait(`node ${first} is about to start the cluster`)
+}
+
+const wait = (until: string): Decision => ({ do: 'wait', until })
+const refuse = (why: string): Decision => ({ do: 'refuse', why })

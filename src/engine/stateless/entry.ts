@@ -1,0 +1,193 @@
+/**
+ * How a stateless node gets into its cluster, before its engine opens:
+ *
+ *     directory of the newest era ──► go on with it
+ *     older, discarded or empty   ──► empty it ──► ask the others and the store ──► join, or restart the cluster from the store
+ *
+ * A new cluster is a restart from an empty snapshot. A directory therefore never belongs to a cluster that its store lacks.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { Neighbors, StatelessFacts } from '../../io/network.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import type { ClusterId } from '../../objects/keys.ts'
+import { restoreDisk } from '../../objects/restore/restoring.ts'
+import type { RestoreIo } from '../../objects/restore-io.ts'
+import { type Decision, decide, listenMs, overdueMs, type StoredCluster } from './decision.ts'
+import { emptyDirectory, statelessIdentity } from './directory.ts'
+import { findCluster, foundCluster, mustBeStateless, patientStore, storedCluster } from './store.ts'
+
+/**
+ * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `outdated`: any
+ * other reason.
+ */
+export type Discard = 'outdated' | 'fenced'
+
+export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
+  readonly store: ObjectStore
+  readonly nodeId: NodeId
+  /** Null for a standalone node. */
+  readonly neighbors: Neighbors | null
+  /** The cluster's id as the operator gave it, for a store with several. */
+  readonly named: string | null
+  /** Set by the previous run of this process. */
+  readonly discard: Discard | null
+  readonly clock: Clock
+  readonly signal: AbortSignal
+  readonly info: (message: string) => void
+  /** What the node waits for, at each change. */
+  readonly onWait: (until: string) => void
+}
+
+/** With `join` the directory is empty, and the node still has to become a member. */
+export type Entry = { readonly identity: NodeIdentity } | { readonly join: StoredCluster }
+
+const roundMs = 200
+const storeRetryMsMax = 1000
+
+/** Rejects with the reason of `signal`, and with `CONFIG` for what an operator has to correct. */
+export async function enterStateless(given: EntryParts): Promise<Entry> {
+  const parts = withPatience(given)
+  const { disk, store, neighbors, discard, named, info } = parts
+  const identity = await statelessIdentity(disk)
+  if (identity !== null) {
+    const { statelessEra, clusterId } = identity
+    const isKept = discard === null && statelessEra > 0
+    if (isKept) neighbors?.describe({ era: statelessEra, phase: 'leaderless', isOverdue: false })
+    const { era } = await storedCluster(store, clusterId)
+    if (isKept && era <= statelessEra) return { identity }
+    info('emptying the data directory: the cluster continues from its object store')
+  }
+  if (neighbors === null && discard === 'fenced') {
+    const sentence = 'another process has started this cluster from the object store; run only one of the two'
+    throw new TidelogError('CONFIG', sentence)
+  }
+  await emptyDirectory(disk)
+  const known = identity?.clusterId ?? null
+  if (neighbors !== null) return new EmptyNode(parts, neighbors, known).enter()
+  return { identity: await restart(parts, known ?? (await findCluster(store, named, null))) }
+}
+
+/** For a node that knows its id; a node with `--join` gets it from the cluster. */
+export async function identityOf(
+  entry: Entry,
+  { disk, random, nodeId }: Pick<EntryParts, 'disk' | 'random' | 'nodeId'>,
+): Promise<NodeIdentity> {
+  if ('identity' in entry) return entry.identity
+  const { clusterId, era: statelessEra } = entry.join
+  return saveIdentity(disk, {
+    ...newIdentity(random, nodeId),
+    clusterId: clusterId as TopicId,
+    isGuest: true,
+    statelessEra,
+  })
+}
+
+function withPatience(parts: EntryParts): EntryParts {
+  const { clock, signal } = parts
+  let said = ''
+  const onWait = (until: string) => {
+    if (until !== said) parts.onWait(until)
+    said = until
+  }
+  const store = patientStore(parts.store, async (waitMs, why) => {
+    if (!said.startsWith('the object store')) onWait(`the object store must respond (${why})`)
+    await sleep(clock, Math.min(waitMs, storeRetryMsMax))
+    signal.throwIfAborted()
+  })
+  return { ...parts, store, onWait }
+}
+
+class EmptyNode {
+  readonly #parts: EntryParts
+  readonly #neighbors: Neighbors
+  #clusterId: ClusterId | null
+  #stored: StoredCluster | null = null
+  #hasAskedStore = false
+  #sinceMs: number
+
+  constructor(parts: EntryParts, neighbors: Neighbors, clusterId: ClusterId | null) {
+    this.#parts = parts
+    this.#neighbors = neighbors
+    this.#clusterId = clusterId
+    this.#sinceMs = parts.clock.monotonicMs()
+  }
+
+  async enter(): Promise<Entry> {
+    const { clock, random, signal, onWait, warn } = this.#parts
+    for (; ; await sleep(clock, roundMs)) {
+      signal.throwIfAborted()
+      const decision = await this.#decide()
+      if (decision.do === 'refuse') throw new TidelogError('CONFIG', decision.why)
+      if (decision.do === 'join') return { join: decision.cluster }
+      if (decision.do === 'wait') {
+        onWait(decision.until)
+        continue
+      }
+      this.#neighbors.describe({ ...this.#facts, phase: 'restoring' })
+      try {
+        return { identity: await restart(this.#parts, this.#clusterId) }
+      } catch (error) {
+        // Another node has claimed an era at the same time. The two try again at different times.
+        if (!(error instanceof TidelogError && error.code === 'REFUSED')) throw error
+        warn(error.message)
+        this.#sinceMs = clock.monotonicMs() + (listenMs * (random.bytes(1)[0] as number)) / 256
+        this.#hasAskedStore = false
+      }
+    }
+  }
+
+  /** The store is asked after the neighbors, so it has every era that they name. A node that only waits does not ask it again. */
+  async #decide(): Promise<Decision> {
+    const { nodeId, clock, store, named } = this.#parts
+    const { founders } = this.#neighbors
+    this.#neighbors.describe(this.#facts)
+    const neighbors = await this.#neighbors.survey()
+    const decideNow = () =>
+      decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, neighbors, stored: this.#stored })
+    // The restart by another node is given time to show.
+    if (neighbors.some(({ stateless }) => stateless?.phase === 'restoring')) this.#sinceMs = clock.monotonicMs()
+    const before = this.#stored?.era ?? 0
+    const isAhead = neighbors.some(({ stateless }) => (stateless?.era ?? 0) > before)
+    const early = decideNow()
+    if (this.#hasAskedStore && !isAhead && early.do === 'wait') return early
+    const running = neighbors.find(({ stateless, clusterId }) => stateless !== null && clusterId !== null)
+    // Only a founder may have to choose among the clusters of the store without a neighbor to go by.
+    if (running !== undefined || founders.includes(nodeId))
+      this.#clusterId ??= await findCluster(store, named, running?.clusterId ?? null)
+    this.#stored = this.#clusterId === null ? null : await storedCluster(store, this.#clusterId)
+    if (this.#hasAskedStore && (this.#stored?.era ?? 0) > before) this.#sinceMs = clock.monotonicMs()
+    this.#hasAskedStore = true
+    return decideNow()
+  }
+
+  get #waitedMs(): number {
+    return this.#parts.clock.monotonicMs() - this.#sinceMs
+  }
+
+  get #facts(): StatelessFacts {
+    const phase = this.#parts.discard === 'fenced' ? 'fenced' : 'empty'
+    return { era: this.#stored?.era ?? 0, phase, isOverdue: this.#waitedMs >= overdueMs }
+  }
+}
+
+/** `stored`: null for an empty store. */
+async function restart(parts: EntryParts, stored: ClusterId | null): Promise<NodeIdentity> {
+  const { store, disk, random, clock, nodeId, info } = parts
+  const clusterId = stored ?? randomId(random)
+  if (stored === null) await foundCluster(store, clusterId, nodeId)
+  else await mustBeStateless(store, clusterId)
+  let isWhole = true
+  const warn = (message: string) => {
+    isWhole = false
+    parts.warn(message)
+  }
+  const { topics } = await restoreDisk({ ...parts, warn, nowMs: clock.nowMs(), isStateless: true }, clusterId, nodeId)
+  const missing = topics.reduce((sum, topic) => sum + topic.missing, 0)
+  const loss = missing > 0 ? `${missing} records missing` : isWhole ? 'nothing missing' : 'see the warnings above'
+  const count = `${topics.length} ${topics.length === 1 ? 'topic' : 'topics'}`
+  info(stored === null ? 'founded a stateless cluster in the object store' : `back from the store: ${count}, ${loss}`)
+  return (await statelessIdentity(disk)) as NodeIdentity
+}

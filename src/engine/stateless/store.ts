@@ -1,0 +1,98 @@
+/** What a stateless node asks of the object store before it has a cluster. */
+import { TidelogError } from '../../base/errors.ts'
+import { type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
+import { diskless } from '../../cluster/commands.ts'
+import { Metadata } from '../../cluster/metadata.ts'
+import { decodeMetadata, encodeMetadata, toFile } from '../../cluster/snapshot.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { whyNotAtomic } from '../../objects/journal/only-new.ts'
+import { type ClusterId, metadataCopyKey } from '../../objects/keys.ts'
+import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
+import { decodeClusterCopy, encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
+import { isLost } from '../../objects/restore-io.ts'
+import { askAgain } from '../../objects/retry.ts'
+import { newestEra } from '../../objects/store-ownership.ts'
+import type { StoredCluster } from './decision.ts'
+
+/** Waits for a store that is busy or away, until `wait` rejects. What only an operator can correct is a `CONFIG` error. */
+export function patientStore(store: ObjectStore, wait: (waitMs: number, why: string) => Promise<void>): ObjectStore {
+  const ask = <T>(request: () => Promise<T>) =>
+    askAgain(request, (waitMs, error) => {
+      if (error.code !== 'STORE_DENIED' && error.code !== 'STORE_UNFIT') return wait(waitMs, error.message)
+      throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}`, error)
+    })
+  return {
+    put: (...request) => ask(() => store.put(...request)),
+    get: (...request) => ask(() => store.get(...request)),
+    list: (...request) => ask(() => store.list(...request)),
+    remove: keys => ask(() => store.remove(keys)),
+    close: () => store.close(),
+  }
+}
+
+/** Null for an empty store. Of several clusters it takes the one that the operator has `named`, or else that of a running `neighbor`. */
+export async function findCluster(
+  store: ObjectStore,
+  named: string | null,
+  neighbor: ClusterId | null,
+): Promise<ClusterId | null> {
+  const all = await clustersIn(store)
+  if (named !== null) {
+    const found = all.find(id => id === named || nameOf(id) === named)
+    if (found !== undefined) return found
+    throw new TidelogError('CONFIG', `the object store has no cluster ${named}; correct --restore or --store`)
+  }
+  if (neighbor !== null && all.includes(neighbor)) return neighbor
+  if (all.length < 2) return all[0] ?? null
+  const names = all.map(nameOf)
+  throw new TidelogError(
+    'CONFIG',
+    `the store has several clusters (${names.join(', ')}): name one, as in --restore ${names[0]}`,
+  )
+}
+
+export async function storedCluster(store: ObjectStore, clusterId: ClusterId): Promise<StoredCluster> {
+  const found = await listMetadata(store, clusterId)
+  if (found.copies.length > 0) return { clusterId, era: newestEra(found) }
+  throw new TidelogError(
+    'CONFIG',
+    `the object store has no metadata of cluster ${nameOf(clusterId)}: it is another bucket or prefix, is not mounted, or was emptied; correct --store, or begin a new cluster with an empty data directory and an empty store`,
+  )
+}
+
+/** The claim of an era would fence an ordinary cluster, and lose the records that only its disks have. */
+export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId): Promise<void> {
+  for (const { key, size } of (await listMetadata(store, clusterId)).copies.toReversed()) {
+    try {
+      const { bytes } = await store.get(key, { from: 0, length: size })
+      if (decodeMetadata(decodeClusterCopy(bytes, key, clusterId).saved.state).isStateless) return
+      break
+    } catch (error) {
+      if (!isLost(error)) throw error
+    }
+  }
+  throw new TidelogError(
+    'CONFIG',
+    `cluster ${nameOf(clusterId)} in the object store is not stateless, or has no valid snapshot; choose another --store, or restore it with --restore and without --stateless`,
+  )
+}
+
+/** Puts the snapshot of an empty cluster, if the store can fence a writer. */
+export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nodeId: NodeId): Promise<void> {
+  const unfit = await whyNotAtomic(store, `check/${clusterId}/`)
+  if (unfit !== null) throw new TidelogError('CONFIG', `--stateless cannot be used: ${unfit}`)
+  const metadata = new Metadata()
+  metadata.featureLevel = diskless
+  metadata.isStateless = true
+  const term = 0 as Term
+  const snapshot = { index: 0 as LogIndex, term, membership: [], data: encodeMetadata(metadata), checksum: 0 }
+  const { body, crc32c } = encodeClusterCopy(clusterId, toFile(snapshot, { term, votedFor: null }), [])
+  await store.put(
+    metadataCopyKey(clusterId, { era: 0, applied: 0, nodeId, incarnation: 0, number: 0 }),
+    body,
+    crc32c,
+    false,
+  )
+}
+
+const nameOf = (clusterId: ClusterId) => topicIdText(clusterId as TopicId)

@@ -1,0 +1,124 @@
+/**
+ * Watches a running stateless node for the moment at which its directory is of no use any more: the store has a later era, or the cluster
+ * has lost its majority and this node is to restart it. The owner then closes the node, and enters again (`entry.ts`).
+ *
+ * No record depends on this watch. The metadata log and the seals of journals fence an old era at once.
+ */
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
+import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { listMetadata } from '../../objects/metadata-folder.ts'
+import { newestEra } from '../../objects/store-ownership.ts'
+import type { Engine } from '../engine.ts'
+import { AbsentNodes } from './absent-nodes.ts'
+import { decide, overdueMs } from './decision.ts'
+import type { Discard } from './entry.ts'
+
+export interface WatchParts {
+  readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'archive'>
+  readonly store: Pick<ObjectStore, 'list'>
+  /** Null for a standalone node. */
+  readonly neighbors: Neighbors | null
+  readonly clock: Clock
+  /** Called once. `why` is for the log. */
+  readonly onDiscard: (discard: Discard, why: string) => void
+  readonly fail: (error: unknown) => void
+}
+
+const checkMs = 500
+/** Between two lists of the store when nothing hints at a later era: by a node without a controller, and by the controller. */
+const leaderlessListMs = 5000
+const leaderListMs = 60_000
+
+export class StatelessWatch {
+  readonly #parts: WatchParts
+  readonly #absent = new AbsentNodes()
+  readonly #unlisten: () => void
+  #leaderlessSinceMs: number | null
+  #listedMs: number
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts
+    this.#listedMs = parts.clock.monotonicMs()
+    this.#leaderlessSinceMs = this.#listedMs
+    this.#unlisten = parts.engine.onChange(() => this.#describe())
+    this.#describe()
+    this.#schedule()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#unlisten()
+    this.#timer?.cancel()
+  }
+
+  #schedule(): void {
+    if (this.#isClosed) return
+    this.#timer = this.#parts.clock.setTimer(checkMs, () => {
+      this.#check()
+        .catch(error => {
+          if (!isStoreError(error) && !this.#isClosed) this.#parts.fail(error)
+        })
+        .finally(() => this.#schedule())
+    })
+  }
+
+  async #check(): Promise<void> {
+    const { engine, neighbors, store, clock } = this.#parts
+    const { clusterId, statelessEra: era, diskId } = engine.identity
+    this.#describe()
+    this.#absent.check(engine.node, clock.monotonicMs(), clock.nowMs())
+    const others = (this.#waitedMs >= checkMs ? await neighbors?.survey() : neighbors?.heard()) ?? []
+    if (others.some(one => one.clusterId === clusterId && one.lostDisks.includes(diskId))) {
+      return this.#discard('outdated', 'the cluster has removed this node while it was away')
+    }
+    if (!this.#hasReasonToList(others) && !this.#isToRestart(others)) return
+    const newest = newestEra(await listMetadata(store, clusterId))
+    this.#listedMs = clock.monotonicMs()
+    if (newest > era) {
+      const why = `the cluster was restarted from its object store (era ${newest}, and this node is of era ${era})`
+      this.#discard(engine.node.leader === null ? 'outdated' : 'fenced', why)
+    } else if (this.#isToRestart(others)) {
+      this.#discard('outdated', 'the cluster has lost its majority, and restarts from its object store')
+    }
+  }
+
+  #hasReasonToList(others: readonly Neighbor[]): boolean {
+    const { engine, clock } = this.#parts
+    const agoMs = clock.monotonicMs() - this.#listedMs
+    if (others.some(({ stateless }) => (stateless?.era ?? 0) > engine.identity.statelessEra)) return true
+    if (engine.node.leader === null) return agoMs >= leaderlessListMs
+    return (engine.archive?.problem ?? null) !== null || (engine.node.isLeader && agoMs >= leaderListMs)
+  }
+
+  #isToRestart(others: readonly Neighbor[]): boolean {
+    const { engine, neighbors } = this.#parts
+    const self = this.#describe()
+    if (neighbors === null || !self.isOverdue) return false
+    const stored = { clusterId: engine.identity.clusterId, era: engine.identity.statelessEra }
+    const situation = { nodeId: engine.nodeId, self, waitedMs: this.#waitedMs, founders: neighbors.founders }
+    return decide({ ...situation, neighbors: others, stored }).do === 'restart'
+  }
+
+  #describe(): StatelessFacts {
+    const { engine, neighbors, clock } = this.#parts
+    const isLed = engine.node.leader !== null
+    this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? clock.monotonicMs())
+    const isOverdue = this.#waitedMs >= overdueMs
+    const facts: StatelessFacts = { era: engine.identity.statelessEra, phase: isLed ? 'led' : 'leaderless', isOverdue }
+    if (!this.#isClosed) neighbors?.describe(facts)
+    return facts
+  }
+
+  get #waitedMs(): number {
+    return this.#leaderlessSinceMs === null ? 0 : this.#parts.clock.monotonicMs() - this.#leaderlessSinceMs
+  }
+
+  #discard(discard: Discard, why: string): void {
+    if (this.#isClosed) return
+    this.close()
+    this.#parts.onDiscard(discard, why)
+  }
+}

@@ -1,0 +1,62 @@
+/** Planted bugs of the metadata log, and of restarts from the store. */
+
+const log = 'src/engine/tiering/metadata-log.ts'
+const restoring = 'src/objects/restore/restoring.ts'
+
+export const statelessMutants = [
+  {
+    name: 'no list after a put of the metadata log',
+    scenario: 'stateless-beside-living',
+    seedsMax: 10,
+    edits: [{ file: log, find: 'if (!(await isCurrent())) return this.close()', replace: '' }],
+  },
+  {
+    name: 'a restart chooses its state before it claims an era',
+    scenario: 'stateless-beside-living',
+    seedsMax: 20,
+    edits: [
+      {
+        file: restoring,
+        find: '  const era = await claimEra(',
+        replace: '  const early = await newestState(io, clusterId, 1e9)\n  const era = await claimEra(',
+      },
+      { file: restoring, find: '= await newestState(io, clusterId, era)', replace: '= early' },
+    ],
+  },
+  {
+    name: 'a command counts as stored when Raft has committed it',
+    scenario: 'stateless-all-disks',
+    seedsMax: 20,
+    edits: [
+      {
+        file: 'src/node/stored-metadata.ts',
+        find: 'return applied <= this.through',
+        replace: 'return applied <= this.#node.metadata.applied',
+      },
+    ],
+  },
+  {
+    name: 'objects are deleted when Raft has committed the command that allows it',
+    scenario: 'stateless-deletions',
+    seedsMax: 20,
+    edits: [
+      {
+        file: 'src/engine/tiering/metadata-snapshots.ts',
+        find: 'return this.#parts.node().stored.has(applied)',
+        replace: 'return true',
+      },
+    ],
+  },
+  {
+    name: 'a restart does not apply the metadata log',
+    scenario: 'stateless-all-disks',
+    seedsMax: 5,
+    edits: [{ file: restoring, find: 'await listLogAfter(io.store, clusterId, key)', replace: '[]' }],
+  },
+  {
+    name: 'stateless nodes of different eras connect',
+    scenario: 'stateless-majority',
+    seedsMax: 20,
+    edits: [{ file: 'src/node/links.ts', find: 'other.#stateless?.era === this.#stateless?.era &&', replace: '' }],
+  },
+]

@@ -1,0 +1,106 @@
+/** Real processes with `--stateless` and a folder as their store lose their data directories. */
+import assert from 'node:assert/strict'
+import { cp, mkdir, readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { Cli } from '../support/cli.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { steadyPort, Tidelog } from '../support/tidelog.ts'
+
+const configExit = 78
+const waitMs = 60_000
+
+async function site() {
+  const dir = await tempDir()
+  const all: Tidelog[] = []
+  const pathOf = (name: string) => join(dir.path, name)
+  const spawn = (name: string, ...flags: readonly string[]) => {
+    const set = { 'offsets.topic.num.partitions': 1, 'group.initial.rebalance.delay.ms': 0 }
+    const node = Tidelog.spawn({ dataDir: pathOf(name), flags, set, httpPort: 0 })
+    all.push(node)
+    return node
+  }
+  const wipe = async (...nodes: readonly Tidelog[]) => {
+    await Promise.all(nodes.map(node => node.kill()))
+    for (const { dataDir } of nodes) await rm(dataDir, { recursive: true })
+  }
+  const stateless = (store = 'store') => ['--stateless', '--store', pathOf(store)]
+  const dispose = async () => {
+    await Promise.all(all.map(node => node.kill()))
+    await dir[Symbol.asyncDispose]()
+  }
+  return { pathOf, spawn, wipe, stateless, [Symbol.asyncDispose]: dispose }
+}
+
+async function ready<Nodes extends readonly Tidelog[]>(...nodes: Nodes): Promise<Nodes> {
+  await Promise.all(nodes.map(node => node.ready()))
+  return nodes
+}
+
+async function refusalOf(node: Tidelog): Promise<string> {
+  assert.equal((await node.ended(waitMs)).code, configExit, node.stderr)
+  return node.stderr.trimEnd().split('\n').at(-1) ?? ''
+}
+
+const cliAt = (node: Tidelog) => new Cli(`localhost:${node.port}`)
+
+describe('--stateless', () => {
+  it('brings records and group offsets back when all directories are deleted; a node that still ran joins again', async () => {
+    await using at = await site()
+    const ports = [await steadyPort(), await steadyPort(), await steadyPort(), await steadyPort()]
+    const peers = [1, 2, 3].map(id => `${id}@localhost:${ports[id - 1]}`).join(',')
+    const founder = (id: number) => at.spawn(`node-${id}`, ...at.stateless(), '--node-id', `${id}`, '--peers', peers)
+    const founders = await ready(founder(1), founder(2), founder(3))
+    const joining = ['--peer-port', `${ports[3]}`, '--join', `localhost:${ports[0]}`]
+    const [fourth] = await ready(at.spawn('node-4', ...at.stateless(), ...joining))
+    const before = cliAt(founders[0])
+    await before.text(['topic', 'create', 'orders'])
+    await before.text(['produce', 'orders'], 'one\ntwo\n')
+    assert.equal(await before.text(['consume', 'orders', '--group', 'billing', '-n', '1']), 'one\n')
+    await at.wipe(...founders)
+
+    const again = await ready(founder(1), founder(2), founder(3))
+    assert.match(again.map(node => node.stderr).join(), /back from the store: 2 topics, nothing missing/)
+    const after = cliAt(again[1])
+    await after.text(['produce', 'orders'], 'three\n')
+    assert.equal(await after.text(['consume', 'orders', '--group', 'billing', '-n', '2']), 'two\nthree\n')
+    await fourth.logs(/emptying the data directory[\s\S]*registered with the cluster/, waitMs)
+    assert.match(await after.text(['cluster', 'health', '--wait', '1m']), /healthy/)
+  })
+
+  it('never empties a directory or takes a store of an ordinary node, and refuses what cannot work', async () => {
+    await using at = await site()
+    const [ordinary, first] = await ready(
+      at.spawn('ordinary', '--store', at.pathOf('tiered')),
+      at.spawn('first', ...at.stateless()),
+    )
+    await Promise.all([ordinary.stop(), first.stop()])
+    const files = await readdir(ordinary.dataDir)
+    await mkdir(at.pathOf('unmounted'))
+    await cp(at.pathOf('store'), at.pathOf('both'), { recursive: true })
+    await cp(at.pathOf('tiered'), at.pathOf('both'), { recursive: true })
+    for (const [name, flags, sentence] of [
+      ['new', ['--stateless'], /add --store URL/],
+      ['new', [...at.stateless(), '--set', 'tidelog.flush=sync'], /only diskless topics/],
+      ['ordinary', at.stateless(), /was not created with --stateless/],
+      ['first', ['--store', at.pathOf('store')], /start with --stateless/],
+      ['first', at.stateless('tiered'), /has no metadata of cluster/],
+      ['first', at.stateless('unmounted'), /the folder is gone/],
+      ['new', at.stateless('tiered'), /is not stateless/],
+      ['new', at.stateless('both'), /several clusters .* name one/],
+    ] as const) {
+      assert.match(await refusalOf(at.spawn(name, ...flags)), sentence)
+    }
+    assert.deepEqual(await readdir(ordinary.dataDir), files)
+  })
+
+  it('stops a standalone node when a second one has started from its store', async () => {
+    await using at = await site()
+    const [first] = await ready(at.spawn('first', ...at.stateless()))
+    await cliAt(first).text(['topic', 'create', 'orders'])
+    const [second] = await ready(at.spawn('second', ...at.stateless()))
+    assert.notEqual((await cliAt(first).run(['topic', 'create', 'late'])).code, 0)
+    assert.match(await refusalOf(first), /another process has started this cluster/)
+    assert.doesNotMatch(await cliAt(second).text(['topic', 'list']), /late/)
+  })
+})
