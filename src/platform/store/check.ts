@@ -122,7 +122,7 @@ class Trial {
       return finding(
         'only new',
         false,
-        `puts that ask for a new object are not atomic (${how}): this release does not need them`,
+        `puts that ask for a new object are not atomic (${how}): topics cannot have tidelog.flush=store`,
       )
     }
     return finding('only new', true, 'of concurrent puts of the same new object, one succeeds')

@@ -1,5 +1,7 @@
 /** A start without an object store, though topics have records in one: people forget an option, and would find their history gone. */
+
 import { TidelogError } from '../../base/errors.ts'
+import { isStored } from '../../chain/segment.ts'
 import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Metadata, Topic } from '../../cluster/metadata.ts'
 
@@ -16,4 +18,5 @@ export function refuseWithoutStore({ topics, storeUrl }: Metadata): void {
   )
 }
 
-const isInStore = ({ isDeleting, partitions }: Topic): boolean => !isDeleting && partitions.some(hasObjects)
+const isInStore = ({ isDeleting, partitions }: Topic): boolean =>
+  !isDeleting && partitions.some(one => hasObjects(one) || one.chain.some(isStored))

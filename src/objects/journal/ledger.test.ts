@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { noTransaction } from '../../log/producers.ts'
+import { JournalLedger } from './ledger.ts'
+import { JournalQueue, putsMax, type SentObject } from './queue.ts'
+
+const segment = 7 as SegmentId
+
+/** One batch in each object; that of offset n is of producer n. */
+function queueOf(count: number) {
+  const queue = new JournalQueue({ objectBytes: 10, ackMs: 250 })
+  for (let n = 0; n < count; n++) {
+    const producer = { producerId: n, epoch: 0, seenAtMs: 0, batches: [], ...noTransaction }
+    const [base, end] = [n as Offset, (n + 1) as Offset]
+    queue.add({ segment, base, end, bytes: Buffer.alloc(10), producer, atBase: n === 0 ? [] : null })
+  }
+  return { queue, sent: Array.from({ length: count }, () => queue.take(0)) }
+}
+
+test('objects are acknowledged in order, and none goes more than eight ahead of the oldest that is not', () => {
+  const { queue, sent } = queueOf(putsMax + 1)
+  assert.equal(sent.at(-1), null)
+  assert.deepEqual(queue.stored(1), [])
+  assert.equal(queue.take(0), null)
+  assert.deepEqual(queue.stored(0), sent.slice(0, 2))
+  assert.deepEqual([queue.take(0)?.storedBelow, queue.take(0)], [2, null])
+})
+
+test('a part that is not committed holds the trim up, and is never gathered if its segment ends before it', () => {
+  const ledger = new JournalLedger()
+  for (const object of queueOf(3).sent) ledger.acknowledged(object as SentObject)
+  ledger.settle(() => ({ end: 1, isFinal: false }))
+  assert.equal(ledger.gather(() => true).from, 1)
+  ledger.settle(() => ({ end: 2, isFinal: true }))
+  const { stretches, from } = ledger.gather(() => true)
+  const told = stretches.map(({ base, end, producers }) => [base, end, producers.map(one => one.producerId)])
+  assert.deepEqual([told, from], [[[1, 2, [0, 1]]], 3])
+})

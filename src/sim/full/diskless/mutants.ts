@@ -1,0 +1,60 @@
+/** Planted bugs of stored topics. */
+import type { Edit } from '../../single/mutant-list.ts'
+
+const writer = 'src/engine/diskless/journal-writer.ts'
+const takeover = 'src/objects/journal/takeover.ts'
+
+const planted = (scenario: string, name: string, ...edits: Edit[]) => ({
+  name,
+  scenario: `nodes-stored-${scenario}`,
+  seedsMax: 20,
+  edits,
+})
+
+export const disklessMutants = [
+  planted('frozen', 'takes a journal over without a seal', {
+    file: 'src/objects/journal/sealing.ts',
+    find: "(await store.put(keyOf(number), body, crc32c, true)) === 'stored'",
+    replace: '(await sizeOf(store, keyOf(number))) === null',
+  }),
+  planted('frozen', 'overwrites the seal of its journal', {
+    file: writer,
+    find: 'this.#store.put(key, body, crc32c, true)',
+    replace: 'this.#store.put(key, body, crc32c, false)',
+  }),
+  planted('frozen', 'deletes the seal with the rest of a journal', {
+    file: 'src/engine/tiering/cleaner.ts',
+    find: '.filter(entry => !isSeal(entry))',
+    replace: '',
+  }),
+  planted('frozen', 'acknowledges journal objects out of order', {
+    file: 'src/objects/journal/queue.ts',
+    find: 'if (sent !== undefined) sent.isStored = true',
+    replace: 'for (const one of this.#sent) if (one.object.number <= number) one.isStored = true',
+  }),
+  planted('wiped', 'acknowledges before the entry that opened the segment is stored', {
+    file: writer,
+    find: '.stored.when(openedAt,',
+    replace: '.stored.when(0,',
+  }),
+  planted('wiped', 'deletes trimmed objects as soon as Raft has committed the trim', {
+    file: 'src/engine/diskless/gatherer.ts',
+    find: 'await whenStored(this.#parts)',
+    replace: '',
+  }),
+  planted('wiped', 'takes in only the open segments of a journal', {
+    file: takeover,
+    find: 'isInJournal(segment))',
+    replace: 'segment.end === null)',
+  }),
+  planted('wiped', 'forgets the producers in a takeover', {
+    file: 'src/engine/tiering/tiering.ts',
+    find: 'return producersAtEnd(archive.reverse(),',
+    replace: 'return producersAtEnd([],',
+  }),
+  planted('wiped', 'condemns shared objects that ranges lie in', {
+    file: 'src/cluster/journal-changes.ts',
+    find: 'if (journals.isUsed(id)) continue',
+    replace: '',
+  }),
+]
