@@ -6,7 +6,7 @@
 
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
-import { verifyAndSeal } from './copies.ts'
+import { producersAtEnd, verifyAndSeal } from './copies.ts'
 import { noteRecovered } from './recoverer.ts'
 import { dropCopy, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
@@ -27,7 +27,8 @@ import {
   type Segment,
   unsealed,
 } from './segment.ts'
-import { type Chain, halt, type LocalSegment, type PartitionState, type Turn } from './state.ts'
+import { type Chain, halt, type LocalSegment, type PartitionState, send, type Turn } from './state.ts'
+import { later } from './store.ts'
 import { highWatermarkOf } from './watermark.ts'
 import { askPlace, isFrozen } from './writer.ts'
 
@@ -42,6 +43,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
   const shown = highWatermarkOf(turn.chain, state)
   const changed = changedSegments(state, record)
   state.record = record
+  const written = state.writing
   const carried = endOldWriter(turn, state, record)
   const here = producersHere(turn, state, record)
   if (changed === null) fitAll(turn, state, record)
@@ -51,6 +53,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
   beginNewWriter(turn, state, record, carried, here)
   endEarlierLife(turn, record)
   followFlush(turn, record)
+  if (written !== null && state.writing === null) passProducersOn(turn, written, record)
   for (const segment of changed ?? record.chain) dropDeleted(turn, segment)
   noteRecovered(turn, state, record)
   for (const segment of changed ?? record.chain) fitRepair(turn, state, segment)
@@ -334,6 +337,18 @@ function endEarlierLife(turn: Turn, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
   if (open !== null && writer !== undefined && isOfEarlierLife(record, open)) stopWriting(turn, writer)
+}
+
+/**
+ * Only this node knows the producers at the end of its stored segment. The next writer may have asked before this node had applied the seal,
+ * and would not ask again for seconds.
+ */
+function passProducersOn(turn: Turn, segment: SegmentId, record: Partition): void {
+  const [open, before, local] = [unsealed(record), record.chain.at(-2), turn.chain.segments.get(segment)]
+  if (open === null || before?.id !== segment || !isStored(before) || local?.sealedEnd == null) return
+  const producers = producersAtEnd(turn, local)
+  if (producers === null || producers === later) return
+  send(turn, open.writer, 'control', { type: 'producersReply', segment, end: local.sealedEnd, producers })
 }
 
 /** The topic has become a stored one, or is none any more: what comes from here on belongs in the next segment. */

@@ -124,3 +124,17 @@ test('a store whose "only if new" is not atomic gets no stored topic, and the fe
   assert.match('message' in outcome ? String(outcome.message) : '', /does not put new objects atomically/)
   assert.ok(engine.node.metadata.featureLevel < 11)
 })
+
+test('a move does not wait for a repeated question, also where the next writer learns of it first', async () => {
+  using ground = await Ground.start()
+  await ground.createStored('stored', 1)
+  for (let move = 0; move < 8; move++) {
+    await ground.finish(ground.append('stored', 0, 'before'))
+    const from = ground.partition('stored')
+    assert.ok(from !== undefined)
+    const { leader } = from
+    ground.run.machine(leader).life?.engine?.node.partitions.roll(from, 'rotation')
+    assert.ok((await ground.finish(ground.append('stored', 0, 'during'))) < 1500)
+    assert.notEqual(ground.partition('stored')?.leader, leader)
+  }
+})
