@@ -1,7 +1,7 @@
 /** Whole nodes under faults, each kind alone and all together. */
 
 import { balanceScenarios } from './balance-scenarios.ts'
-import { disklessScenarios } from './diskless/scenarios.ts'
+import { disklessScenarios } from './diskless-scenarios.ts'
 import { anyFault, crash, part, slow, stop } from './faults.ts'
 import { joinScenarios } from './join-scenarios.ts'
 import { leavingScenarios } from './leaving-scenarios.ts'

@@ -9,7 +9,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { SimulatedBucket } from '../fakes/object-store.ts'
 import { startLimitMs } from './cluster.ts'
-import { storedTuning } from './diskless/scenarios.ts'
+import { storedTuning } from './diskless-scenarios.ts'
 import { anyFault } from './faults.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 

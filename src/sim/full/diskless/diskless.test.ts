@@ -5,9 +5,9 @@ import { flattenRope } from '../../../base/rope.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
+import { disklessScenarios } from '../diskless-scenarios.ts'
 import { runNodes } from '../run.ts'
 import { Ground } from './ground.ts'
-import { disklessScenarios } from './scenarios.ts'
 
 const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 
