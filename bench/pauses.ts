@@ -38,7 +38,9 @@ export abstract class Watcher implements AsyncDisposable {
 export class RawWatcher extends Watcher {
   readonly name = 'all nodes asked'
   readonly #topic: string
+  /** Null while it connects. */
   readonly #clients = new Map<number, KafkaClient | null>()
+  readonly #asking = new Set<number>()
   readonly #batch = buildBatch([{ value: 'x'.repeat(100) }])
   readonly #timer: NodeJS.Timeout
 
@@ -52,15 +54,17 @@ export class RawWatcher extends Watcher {
 
   async #ask(port: number): Promise<void> {
     const client = this.#clients.get(port)
-    // Connecting.
-    if (client === null) return
+    // One request at a time: after a refusal, the broker refuses the requests behind it too, until the client pauses.
+    if (client === null || this.#asking.has(port)) return
     if (client === undefined || client.isClosed) {
       this.#clients.set(port, null)
       this.#clients.set(port, (await KafkaClient.connect(port).catch(() => undefined)) as KafkaClient)
       return
     }
     const askedMs = performance.now()
+    this.#asking.add(port)
     const { error } = await client.produce(this.#topic, 0, this.#batch).catch(() => ({ error: 'no answer' }))
+    this.#asking.delete(port)
     if (error === 'NONE') this.acknowledged.push({ askedMs, atMs: performance.now() })
   }
 
