@@ -144,7 +144,7 @@ async function recoverOne(
     if (hasFile(segment) || !(isArchived(segment) || (segment.end !== null && wasGivenUp(segment))))
       records.set(segment.id, recordOfChain(id, segment))
   }
-  const sealless = withoutSeal(found, id, names, records)
+  const sealless = await withoutSeal(found, id, names, records)
   for (const segment of sealless) {
     records.set(segment.id, recordOfChain(id, segment))
     names.add(`${segmentPath('', segment).slice(1)}.seal`)
@@ -162,13 +162,16 @@ async function recoverOne(
 /**
  * Sealed replicas whose seal file is missing. They are opened like those with a corrupt one, so that their batches can be read until they
  * are repaired: other replicas may lack them.
+ *
+ * The flusher may write committed batches before this node's journal knows of the replica. What a crash leaves of such a file is no
+ * corruption: the replica never counted, and repair makes it anew.
  */
-function withoutSeal(
+async function withoutSeal(
   { store, newest, self }: Found,
   id: PartitionId,
   names: ReadonlySet<string>,
   known: ReadonlyMap<SegmentId, CopyRecord>,
-): Segment[] {
+): Promise<Segment[]> {
   const unknown = new Set<SegmentId>()
   for (const name of names) {
     const segment = name.endsWith('.log') ? segmentIdOfPath(name) : null
@@ -176,7 +179,19 @@ function withoutSeal(
     if (segment !== null && !hasSeal && !known.has(segment) && !store.wasDropped(segment)) unknown.add(segment)
   }
   const chain = unknown.size === 0 ? [] : (newest().partition(id)?.chain ?? [])
-  return chain.filter(segment => unknown.has(segment.id) && segment.state === 'sealed' && isReplica(segment, self))
+  const sealless: Segment[] = []
+  for (const segment of chain) {
+    if (!unknown.has(segment.id) || segment.state !== 'sealed' || !isReplica(segment, self)) continue
+    const path = `${segmentPath(folderOfPartition(id.topicId, id.index), segment)}.log`
+    if (segment.complete?.includes(self.nodeId) || (await sizeOf(store.io.disk, path)) >= segment.bytes)
+      sealless.push(segment)
+  }
+  return sealless
+}
+
+async function sizeOf(disk: Disk, path: string): Promise<number> {
+  const file = await disk.open(path, 'read')
+  return file.size().finally(() => file.close())
 }
 
 /** It is here whole, as nobody else ever had it: whatever the disk lacks of it is lost. */

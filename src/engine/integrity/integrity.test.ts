@@ -187,6 +187,25 @@ describe('one of three replicas of a sealed segment', () => {
     await assertRepaired(world, [1, 2], path, bytes)
   })
 
+  test('is not called corrupt where a kill left the beginning of its file, and no word of it in the journal', async () => {
+    await using world = await start(quiet)
+    await world.lead(1)
+    await world.fill(false)
+    await world.seal()
+    world.cluster.drops = (to, { type }) => to === 3 && type === 'chain'
+    await world.fill(false)
+    await world.seal()
+    const path = world.pathOf(1)
+    await world.until('node 1 has written the file', () => world.filesOf(1).exists(`${path}.seal`))
+    assert.deepEqual([world.chain()[1]?.replicas.length, world.chain()[1]?.complete?.includes(3 as never)], [3, false])
+    const bytes = Buffer.from(world.filesOf(1).peek(`${path}.log`))
+    await world.damageAtRest({ 3: files => files.poke(`${path}.log`, bytes.subarray(0, batchBytes)) }, path)
+    world.cluster.drops = () => false
+    await world.until('node 3 has the file', () => world.filesOf(3).exists(`${path}.seal`))
+    assert.deepEqual(world.told('corrupt'), [])
+    assert.ok(world.filesOf(3).peek(`${path}.log`).equals(bytes))
+  })
+
   test('is repaired below the log start too', async () => {
     await using world = await start(scrubbing)
     await world.fill()
