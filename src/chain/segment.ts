@@ -45,6 +45,8 @@ export type SealReason =
   | 'reassignment'
   | 'recovery'
   | 'compaction'
+  /** Several small segments in the object store became this one. */
+  | 'merge'
   /** Every replica was lost, and an operator gave the records up. */
   | 'given up'
   /** It ends at the longest replica that was left, and may lack acknowledged records. Set when that recovery is ordered. */
@@ -82,6 +84,10 @@ export interface Segment {
    * writer's cache copy, which counts for nothing but reads.
    */
   readonly journal?: number
+  /** Only of a segment that was rewritten in or out of the object store: the id that the newest of its parts had when it was written. */
+  readonly originId?: SegmentId
+  /** Only of a segment that compaction wrote to the object store: below this offset it has been cleaned. */
+  readonly cleanedTo?: Offset
 }
 
 /** What the topic wants of each of its partitions. */
@@ -211,6 +217,9 @@ export const isStored = ({ journal }: Pick<Segment, 'journal'>): boolean => jour
 /** A stored segment whose records a takeover would have to find in its journal. */
 export const isInJournal = (segment: Segment): boolean =>
   isStored(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
+
+/** Ids rise with the time at which records were written, and this one still does after a rewrite. */
+export const writtenAs = ({ id, originId }: Segment): SegmentId => originId ?? id
 
 /** What a new segment is to have. The replication factor of a stored topic still holds for the segments from before it became one. */
 export const wantedOfOpen = (config: ReplicationConfig): ReplicationConfig =>

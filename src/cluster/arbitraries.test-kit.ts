@@ -209,6 +209,13 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       }
       return { do: what, ...versioned, old: [old], compacted }
     }
+    case 'rewriteSealed': {
+      const [base, end] = [any?.base ?? (0 as Offset), any?.end ?? (1 as Offset)]
+      const archive = [{ object: `p1-1-${pick}`, position: 1, length: 2, crc: 3, etag: '', base, end }]
+      const facts = { id: 0 as SegmentId, bytes: any?.bytes ?? 0, maxTimestamp: pick, checksum: pick }
+      const cleanedTo = pick % 2 === 0 ? end : (-1 as Offset)
+      return { do: what, ...versioned, old: [old], proposer: one, ...facts, cleanedTo, archive, replicas: [] }
+    }
     case 'setArchived': {
       const known = any?.archive ?? []
       const from = known.at(-1)?.end ?? any?.base ?? (0 as Offset)

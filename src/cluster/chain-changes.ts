@@ -419,7 +419,7 @@ function whyNotComplete(segment: Segment, end: Offset, complete: readonly NodeId
 }
 
 /** A node that has started again since it answered may have lost what it answered for. */
-function whyNotSameBoot(replicas: readonly Replica[], { nodes }: ChangeContext): Refused | null {
+export function whyNotSameBoot(replicas: readonly Replica[], { nodes }: Pick<ChangeContext, 'nodes'>): Refused | null {
   for (const { nodeId, diskId, incarnation } of replicas) {
     const node = nodes.get(nodeId)
     if (node?.diskId !== diskId) return refused('STALE', `node ${nodeId} is on another disk`)

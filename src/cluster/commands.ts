@@ -406,6 +406,28 @@ export const commandTables = {
     0,
     diskless,
   ),
+  /**
+   * One segment for a run of sealed ones in the object store (`rewrites.ts`). It lies in `archive`, or on `replicas` where the topic has left
+   * the store. `cleanedTo` is -1 for a merge, which keeps every batch. `id`: one that `takeSegmentId` gave, or 0 for the next one.
+   */
+  rewriteSealed: row(
+    75,
+    'RewriteSealed',
+    {
+      ...versioned,
+      old: array(segmentId),
+      proposer: replica,
+      id: segmentId,
+      bytes: int64,
+      maxTimestamp: int64,
+      checksum: uint32,
+      cleanedTo: offset,
+      archive: array(archivedRange),
+      replicas: array(replica),
+    },
+    0,
+    diskless,
+  ),
 } as const
 
 type Tables = typeof commandTables
@@ -438,9 +460,17 @@ const namesByType = new Map<number, CommandName>(
 /** The feature level that a command needs: its row's, or a higher one for what only newer programs can read in it. */
 export function levelOf(command: Command): number {
   if ('replication' in command && command.replication?.flush === 'store') return diskless
+  if (isTieredTable(command)) return diskless
   if (hasAssignments(command)) return assignedReplicas
   if (hasOwnId(command) || beginsTransactions(command)) return compaction
   return isArchivedWhole(command) ? archives : commandTables[command.do].level
+}
+
+/** Older programs would replace uploaded segments with compacted ones that they never upload. */
+function isTieredTable(command: Command): boolean {
+  if (command.do !== 'createTopic' && command.do !== 'configureTopic') return false
+  const configOf = (name: string) => command.configs?.find(one => one.name === name)?.value.toLowerCase() ?? ''
+  return configOf('remote.storage.enable') === 'true' && configOf('cleanup.policy').includes('compact')
 }
 
 const hasAssignments = (command: Command) => 'assignments' in command && (command.assignments?.length ?? 0) > 0

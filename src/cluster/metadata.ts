@@ -44,6 +44,7 @@ import { rollOneCopy } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
+import { rewriteSealed } from './rewrites.ts'
 import { SecurityState } from './security-state.ts'
 import { StateChecksum } from './state-checksum.ts'
 import { assignReplicas, changeContext, configureTopic, createPartitions, createTopic } from './topic-changes.ts'
@@ -372,6 +373,8 @@ export class Metadata {
         return recoverCluster(this, command)
       case 'recoverPartition':
         return this.#change(command, partition => recoverPartition(this, partition, command))
+      case 'rewriteSealed':
+        return this.#change(command, partition => rewriteSealed(this, partition, command))
       case 'shortenReplica':
         return this.#change(command, partition => shortenReplica(this, partition, command))
       case 'forgetObjects':

@@ -92,6 +92,9 @@ const segmentTable = struct({
   sealReason: since(1, sealReason, 'none'),
   /** 0 where it is not stored. */
   journal: tagged(0, 1, int64, 0),
+  /** 0 and -1 where it has none. */
+  originId: tagged(1, 1, segmentId, 0 as SegmentId),
+  cleanedTo: tagged(2, 1, offset, -1 as Segment['base']),
 })
 
 const journalTable = struct({
@@ -523,5 +526,7 @@ function toSegment(row: StateBody['topics'][number]['partitions'][number]['chain
     createdAtMs: row.createdAtMs,
     sealReason: row.sealReason,
     ...(row.journal === 0 ? null : { journal: row.journal }),
+    ...(row.originId === 0 ? null : { originId: row.originId }),
+    ...(row.cleanedTo < 0 ? null : { cleanedTo: row.cleanedTo }),
   }
 }

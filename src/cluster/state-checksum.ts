@@ -185,6 +185,7 @@ function mixSegment(seed: number, segment: Segment): number {
     digest = mixText(mixText(digest, range.object), range.etag)
   }
   if (segment.journal !== undefined) digest = mix(digest, segment.journal)
+  if (segment.originId !== undefined) digest = mixAll(digest, [segment.originId, segment.cleanedTo ?? -1])
   return mix(digest, segment.complete?.length ?? -1)
 }
 

@@ -1,0 +1,67 @@
+/**
+ * The command by which compaction and the merger replace segments that lie in the object store (docs/internals/diskless.md). The objects
+ * of the old segments are condemned by it, like all that no record names any more.
+ */
+import type { SegmentId } from '../base/ids.ts'
+import { ackQuorumOf, isArchived, isGivenUp, isStored, type Partition, type Segment } from '../chain/segment.ts'
+import { withArchive } from './archived-segments.ts'
+import { type Changed, whyNotSameBoot } from './chain-changes.ts'
+import type { CommandOf } from './commands.ts'
+import type { Metadata } from './metadata.ts'
+import { type Refused, refused } from './outcome.ts'
+
+type Rewrite = CommandOf<'rewriteSealed'>
+
+export function rewriteSealed(metadata: Metadata, partition: Partition, command: Rewrite): Changed | Refused {
+  const { version, old, proposer, id, replicas, bytes, maxTimestamp, checksum, cleanedTo } = command
+  if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
+  // The sweep may have deleted what an earlier incarnation had put.
+  if (metadata.nodes.get(proposer.nodeId)?.incarnation !== proposer.incarnation)
+    return refused('STALE', `node ${proposer.nodeId} has started again`)
+  const first = partition.chain.findIndex(segment => segment.id === old[0])
+  const run = partition.chain.slice(first, first + old.length)
+  const [oldest, newest] = [run[0], run.at(-1)]
+  if (oldest === undefined || newest === undefined || old.some((one, i) => run[i]?.id !== one))
+    return refused('UNKNOWN', 'these segments do not follow each other')
+  const refusal = whyNotRewritten(run, command) ?? whyNotSameBoot(replicas, metadata)
+  if (refusal !== null) return refusal
+  if (id < 0 || id >= metadata.nextSegmentId || partition.chain.some(segment => segment.id === id))
+    return refused('INVALID', 'a segment has an id of its own')
+  const { cleanedTo: _, ...inherited } = newest
+  const isMerge = cleanedTo < 0
+  const whole: Segment = {
+    ...inherited,
+    ...{ bytes, maxTimestamp, checksum, replicas },
+    id: id === 0 ? (metadata.nextSegmentId as SegmentId) : id,
+    originId: newest.originId ?? newest.id,
+    base: oldest.base,
+    complete: replicas.map(({ nodeId }) => nodeId),
+    ackQuorum: replicas.length === 0 ? newest.ackQuorum : ackQuorumOf(replicas.length, 1),
+    archive: [],
+    createdAtMs: oldest.createdAtMs,
+    sealReason: !isMerge ? 'compaction' : run.length === 1 ? newest.sealReason : 'merge',
+    // On disks the seal file has it.
+    ...(isMerge || replicas.length > 0 ? null : { cleanedTo }),
+  }
+  const segment = withArchive(whole, command.archive)
+  if ('ok' in segment) return segment
+  if (replicas.length === 0 && !isArchived(segment)) return refused('INVALID', 'the object store lacks some of it')
+  const chain = partition.chain.toSpliced(first, run.length, segment)
+  const rewritten = { ...partition, version: version + 1, chain }
+  return { ok: true, partition: rewritten, value: segment.id, takesSegmentId: id === 0 }
+}
+
+function whyNotRewritten(run: readonly Segment[], { replicas, bytes, cleanedTo }: Rewrite): Refused | null {
+  const invalid = (why: string) => refused('INVALID', why)
+  if (run.some(one => one.state !== 'sealed' || isGivenUp(one))) return invalid('only sealed segments are rewritten')
+  // The chain is the memory of which leader epoch began where.
+  if (new Set(run.map(one => one.leaderEpoch)).size > 1) return invalid('a segment has one leader epoch')
+  if (new Set(run.map(isStored)).size > 1) return invalid('stored and replicated segments stay apart')
+  if (new Set(replicas.map(({ nodeId }) => nodeId)).size < replicas.length) return invalid('a node has one copy')
+  if (replicas.length > 0 && (cleanedTo < 0 || run.some(isStored))) return invalid('it stays in the object store')
+  // A takeover goes by the ids of the segments that are still in a journal.
+  if (replicas.length === 0 && !run.every(isArchived)) return invalid('a segment is not uploaded yet')
+  if (cleanedTo >= 0) return null
+  if (run.some(one => one.sealReason === 'compaction')) return invalid('only compaction rewrites a compacted segment')
+  return bytes === run.reduce((sum, one) => sum + one.bytes, 0) ? null : invalid('a merge keeps every batch')
+}
