@@ -397,6 +397,13 @@ const otherConfigs = [
     doc: 'The size of the cache for data read from the object store.',
   },
   {
+    name: 'tidelog.cluster.absence.ms',
+    type: 'long',
+    default: '300000',
+    min: 0,
+    doc: 'How long the controller waits for a node that is down before other nodes copy its sealed segments. Segments that are down to one replica wait ten seconds at most.',
+  },
+  {
     name: 'tidelog.cluster.write.once',
     type: 'boolean',
     default: 'false',

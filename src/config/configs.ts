@@ -53,6 +53,7 @@ export interface BrokerSettings {
   readonly retentionCheckIntervalMs: number
   readonly producerIdExpirationMs: number
   readonly leadersGoBack: boolean
+  readonly absenceMs: number
   readonly compaction: CompactionSettings
   readonly scrub: ScrubSettings
   readonly journalBytesMax: number
@@ -363,6 +364,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         idleMs: number('log.cleaner.backoff.ms'),
         mapBytesMax: number('log.cleaner.dedupe.buffer.size'),
       },
+      absenceMs: number('tidelog.cluster.absence.ms'),
       leadersGoBack: text('auto.leader.rebalance.enable') === 'true',
       journalBytesMax: number('tidelog.journal.bytes'),
       logCacheBytesMax: number('tidelog.log.cache.bytes'),

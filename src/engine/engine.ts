@@ -293,8 +293,12 @@ export class Engine implements Storage, AsyncDisposable {
   async #start(cluster: ClusterPart): Promise<void> {
     const { network, nodeIds, rack, role } = cluster
     const { segmentWriter } = this.#topics.settingsOf()
+    const { absenceMs = cluster.settings.controller.absenceMs } = this.#settings
     const leadsBack = this.#settings.leadersGoBack ?? true
-    const settings = { ...cluster.settings, controller: { ...cluster.settings.controller, segmentWriter, leadsBack } }
+    const settings = {
+      ...cluster.settings,
+      controller: { ...cluster.settings.controller, segmentWriter, leadsBack, absenceMs },
+    }
     const { clock, random, disk } = this.#io
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]

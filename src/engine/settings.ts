@@ -42,6 +42,8 @@ export interface EngineSettings {
   readonly requestBytesMax?: number
   /** Partitions go back to their preferred leaders by themselves. Left out for yes. */
   readonly leadersGoBack?: boolean
+  /** `tidelog.cluster.absence.ms`. Left out for the controller's own setting. */
+  readonly absenceMs?: number
   /** Left out for the defaults. */
   readonly compaction?: CompactionSettings
   /** Left out for no scrubbing. */

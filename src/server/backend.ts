@@ -157,6 +157,7 @@ async function openEngine(options: BackendOptions, onEvent: (event: BrokerEvent)
     producerIdExpirationMs,
     requestBytesMax,
     leadersGoBack,
+    absenceMs: configs.settings.absenceMs,
     compaction,
     archive,
     topicSettings: (overrides: ReadonlyMap<string, string>) => topicSettings(configs, overrides),
