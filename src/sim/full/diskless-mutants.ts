@@ -42,7 +42,7 @@ export const disklessMutants = [
     find: 'await whenStored(this.#parts)',
     replace: '',
   }),
-  planted('wiped', 'takes in only the open segments of a journal', {
+  planted('takeovers', 'takes in only the open segments of a journal', {
     file: takeover,
     find: 'isInJournal(segment))',
     replace: 'segment.end === null)',

@@ -192,6 +192,9 @@ async function loseAllDisks(run: NodesRun): Promise<void> {
 
 function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax = 6): NodesScenario['run'] {
   return async run => {
+    // All nodes know the topics by now. Their creation is acknowledged only when the store has it.
+    const applied = run.metadata?.applied ?? 0
+    await run.until(() => run.engines.some(({ node }) => node.stored.has(applied)), startLimitMs)
     for (let count = run.prng.between(2, countMax); count > 0 && !run.isBroken; count--) {
       await run.pass(run.prng.pick([300, 1500]) * run.prng.float())
       await run.prng.pick(faults)(run)
