@@ -200,7 +200,9 @@ export class GroupOracle {
     }
     if (this.#isTopicGoing || offset <= position.staleMax) return
     position.floor = Math.max(position.floor, offset)
-    position.mayBeAbsent = false
+    // A fetch may overtake a deletion that waits for the object store.
+    const isGoing = [...this.#goings.values()].some(({ before }) => before.some(([other]) => other === position))
+    if (!isGoing) position.mayBeAbsent = false
   }
 
   #going(going: Going): void {
