@@ -7,17 +7,19 @@ import { eventually } from '../support/waiting.ts'
 import type { ReadLog } from './checker.ts'
 import type { Place } from './history.ts'
 
+type Leaders = Pick<Machines, 'leaderOf'>
+
 const readMsMax = 30_000
 
 /** Everything that there is, as the nodes that are up tell it. */
-export async function readWhole(cluster: Machines, logs: readonly ReadLog[]): Promise<void> {
+export async function readWhole(cluster: Leaders, logs: readonly ReadLog[]): Promise<void> {
   for (const log of logs) {
     const { earliest, batches } = await readPartition(cluster, log.place)
     log.addWhole(earliest, batches)
   }
 }
 
-export async function readPartition(cluster: Machines, { topic, partition }: Place) {
+export async function readPartition(cluster: Leaders, { topic, partition }: Place) {
   let why: unknown = null
   const read = async () => {
     try {

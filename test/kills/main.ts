@@ -3,6 +3,7 @@
  *
  *     npm run kills                    one node
  *     npm run kills -- --cluster       three
+ *     npm run kills -- --elastic       a cluster that grows and shrinks
  *
  * Lives of a broker go to their files through io_uring and by threads in turns, unless `TEST_IO_URING` says `on` or `off`.
  */
@@ -10,10 +11,12 @@ import { spawnSync } from 'node:child_process'
 import { globSync } from 'node:fs'
 import { basename, join } from 'node:path'
 
-const isCluster = process.argv.includes('--cluster')
-const words = process.argv.slice(2).filter(word => word !== '--cluster')
+/** Each has the files whose names begin with it; all other files are about one node. */
+const suites = ['cluster', 'elastic', 'stateless']
+const wanted = suites.find(suite => process.argv.includes(`--${suite}`))
+const words = process.argv.slice(2).filter(word => word !== `--${wanted}`)
 const files = globSync(join(import.meta.dirname, '*.test.ts')).filter(
-  path => basename(path).startsWith('cluster') === isCluster,
+  path => suites.find(suite => basename(path).startsWith(suite)) === wanted,
 )
 const args = ['--test', '--test-reporter=spec', ...words, ...files]
 const env = { TEST_IO_URING: 'turns', ...process.env }
