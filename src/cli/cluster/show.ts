@@ -1,4 +1,5 @@
 /** `cluster info` and `cluster health`: what `/api/v1/cluster` of any node says, for people and scripts. */
+import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
 import { askUntil } from '../client/ask-until.ts'
 import { findHttpDoor } from '../client/http-address.ts'
@@ -22,6 +23,15 @@ interface ShownNode {
   readonly leads: number
   readonly copies: number
   readonly behind: number
+  /** Left out by older releases. */
+  readonly load?: { readonly bytesInPerSecond: number; readonly bytesOutPerSecond: number } | null
+}
+
+interface Move {
+  readonly topic: string
+  readonly partition: number
+  readonly from: number
+  readonly to: number
 }
 
 interface Affected {
@@ -45,6 +55,7 @@ interface ClusterFacts {
   readonly missingBytes?: number
   readonly lost?: readonly Json[]
   readonly drains?: readonly Json[]
+  readonly moves?: readonly Move[]
 }
 
 type Flags = BrokerFlags & HttpFlags & OutputFlags
@@ -54,8 +65,12 @@ export async function showCluster(flags: Flags): Promise<void> {
   await show(flags.output, {
     data: cluster as unknown as Json,
     names: () => cluster.nodes.map(({ id }) => String(id)),
-    table: () => `${headOf(cluster)}\n${nodeTable(cluster.nodes)}`,
+    table: () => clusterText(cluster),
   })
+}
+
+export function clusterText(cluster: ClusterFacts): string {
+  return `${headOf(cluster)}${movesLine(cluster.moves ?? [])}\n${nodeTable(cluster.nodes)}`
 }
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {
@@ -102,6 +117,18 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
   return lines.map(line => `${line}\n`).join('')
 }
 
+const movesNamedMax = 3
+
+function movesLine(moves: readonly Move[]): string {
+  if (moves.length === 0) return ''
+  const named = moves.slice(0, movesNamedMax).map(({ topic, partition, from, to }) => {
+    const where = from === to ? 'to other replicas' : `from node ${from} to node ${to}`
+    return `${printable(topic)}-${partition} ${where}`
+  })
+  const more = moves.length > named.length ? ` and ${moves.length - named.length} more` : ''
+  return `moving: ${named.join(', ')}${more}\n`
+}
+
 function stateText(isUp: boolean, state: string): string {
   if (state === 'active') return isUp ? 'up' : 'down'
   return isUp || state === 'lost' ? state : `${state}, down`
@@ -109,6 +136,12 @@ function stateText(isUp: boolean, state: string): string {
 
 function nodeTable(nodes: readonly ShownNode[]): string {
   const hasRoles = nodes.some(({ roles }) => roles?.length === 1)
+  const hasLoad = nodes.some(({ load }) => load != null && load.bytesInPerSecond + load.bytesOutPerSecond > 0)
+  const rate = (title: string, field: keyof NonNullable<ShownNode['load']>) => ({
+    title,
+    of: ({ load }: ShownNode) => `${bytesText(load?.[field] ?? 0)}/s`,
+    right: true,
+  })
   return tableOf<ShownNode>(
     [
       { title: 'node', of: ({ id }) => id, right: true },
@@ -118,6 +151,7 @@ function nodeTable(nodes: readonly ShownNode[]): string {
       { title: 'leads', of: ({ leads }) => leads, right: true },
       { title: 'copies', of: ({ copies }) => copies, right: true },
       { title: 'behind', of: ({ behind }) => behind, right: true },
+      ...(hasLoad ? [rate('in', 'bytesInPerSecond'), rate('out', 'bytesOutPerSecond')] : []),
       { title: 'kafka', of: ({ doors }) => doors.kafka ?? null },
       { title: 'http', of: ({ doors }) => doors.http ?? null },
       { title: 'rack', of: ({ rack }) => rack },

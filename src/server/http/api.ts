@@ -8,6 +8,7 @@ import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts
 import type { SegmentFacts, Topic } from '../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { addressText } from '../../platform/sockets/address.ts'
+import { loadOf, movesOf } from './balance.ts'
 import { type PageAsk, pageAsked, pageByName, pageByNumber, type Query } from './paging.ts'
 import { HttpProblem } from './problem.ts'
 import { breathe, type Seen } from './subject.ts'
@@ -249,6 +250,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
   const view = await viewCurrentCluster(engine(), () => see().topics(), affectedMax)
   const { status, controller, nodes, partitions, missingBytes, problems, notes, affected, lost } = view
   const { nodeId: self, clusterId } = engine()
+  const balance = engine().node.load.status
   return {
     clusterId,
     status,
@@ -289,6 +291,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
         copies,
         behind,
         behindBytes,
+        load: loadOf(balance, nodeId),
       }),
     ),
     partitions,
@@ -300,6 +303,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
       ...drain,
       removable: isRemovable,
     })),
+    moves: movesOf(balance, see().topics()),
     lost: lost.map(({ topic, partition, base: start, end, bytes }) => ({ topic, partition, start, end, bytes })),
     affected: affected.map(({ topic, partition: { index, leader, replicas, inSyncReplicas, redundancy }, why }) => ({
       topic,

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { clusterText } from './show.ts'
+
+const node = { up: true, controller: false, voter: true, rack: 'a', doors: {}, leads: 1, copies: 2, behind: 0 }
+const cluster = { clusterId: 'id', status: 'healthy', partitions: { total: 2 }, problems: [], affected: [] }
+
+it('cluster info shows states, votes, roles, load and moves', () => {
+  const load = { bytesInPerSecond: 2048, bytesOutPerSecond: 0 }
+  const nodes = [
+    { ...node, id: 1, state: 'draining', roles: ['broker', 'storage'], load },
+    { ...node, id: 2, voter: false, roles: ['broker'], load: null },
+  ]
+  const moves = [2, 1, 2, 2].map((to, partition) => ({ topic: 'orders', partition, from: 1, to }))
+  const [, moving, , head, first, second] = clusterText({ ...cluster, nodes, moves }).split('\n')
+  assert.match(moving ?? '', /^moving: orders-0 from node 1 to node 2, orders-1 to other replicas, .* and 1 more$/)
+  assert.match(head ?? '', /^NODE +STATE +ROLE +SERVES AS +LEADS +COPIES +BEHIND +IN +OUT +KAFKA +HTTP +RACK$/)
+  assert.match(first ?? '', /1 +draining +voter +broker,storage .* 2(\.0)? KiB\/s +0 B\/s .* a$/)
+  assert.match(second ?? '', /2 +up +learner +broker /)
+})
+
+it('cluster info leaves out what an older release does not report', () => {
+  assert.match(
+    clusterText({ ...cluster, nodes: [{ ...node, id: 1 }] }),
+    /^healthy.*\n\nNODE +STATE +ROLE +LEADS +COPIES +BEHIND +KAFKA/,
+  )
+})

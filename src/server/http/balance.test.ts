@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import { loadOf, movesOf } from './balance.ts'
+
+const [one, two] = [1, 2] as [NodeId, NodeId]
+const [orders, hidden] = ['a', 'b'] as [TopicId, TopicId]
+const balance = {
+  loads: [{ nodeId: one, bytesIn: 5, bytesOut: 7 }],
+  moves: [orders, hidden].map(topicId => ({ partition: { topicId, index: 3 }, from: one, to: two })),
+  isSettled: false,
+}
+
+it('a node without traffic has no load, and without a report its load is unknown', () => {
+  assert.deepEqual(loadOf(balance, one), { bytesInPerSecond: 5, bytesOutPerSecond: 7 })
+  assert.deepEqual(loadOf(balance, two), { bytesInPerSecond: 0, bytesOutPerSecond: 0 })
+  assert.equal(loadOf(null, one), null)
+})
+
+it('moves name only topics that the caller may describe', () => {
+  const moves = movesOf(balance, [{ id: orders, name: 'orders' }])
+  assert.deepEqual(moves, [{ topic: 'orders', partition: 3, from: 1, to: 2 }])
+})
