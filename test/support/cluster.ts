@@ -32,8 +32,18 @@ export class Cluster implements AsyncDisposable {
 
   /** Resolves when it is whole. Base port 0 leaves the ports to the command, which does not know of other tests. */
   static async start(words: readonly string[] = [], basePort: number | null = null): Promise<Cluster> {
-    const dir = await tempDir()
-    const place = ['-D', join(dir.path, 'data'), '--base-port', String(basePort ?? (await steadyPorts(portDistances)))]
+    const port = basePort ?? (await steadyPorts(portDistances))
+    return Cluster.#startIn(await tempDir(), words, port)
+  }
+
+  /** Stops it, and runs the command again on the same directory. The result is to be disposed of first. */
+  async again(words: readonly string[], basePort: number): Promise<Cluster> {
+    await this.stop()
+    return Cluster.#startIn(this.#dir, words, basePort)
+  }
+
+  static async #startIn(dir: TempDir, words: readonly string[], basePort: number): Promise<Cluster> {
+    const place = ['-D', join(dir.path, 'data'), '--base-port', String(basePort)]
     const command = new Cli('').start(['cluster', 'start', ...place, ...words])
     await eventually(startMsMax, 'a cluster', () => {
       if (command.child.exitCode !== null) throw new Error(`it ended: ${command.stderr}`)
@@ -44,6 +54,10 @@ export class Cluster implements AsyncDisposable {
       return [Number(id), { kafka: Number(kafka), text: Number(text), http: Number(http), pid: Number(pid) }] as const
     })
     return new Cluster(new Map(rows), command, dir)
+  }
+
+  get dataDir(): string {
+    return join(this.#dir.path, 'data')
   }
 
   node(id: number): ClusterNode {
@@ -67,9 +81,14 @@ export class Cluster implements AsyncDisposable {
     return this.#command.stderr.split('all nodes are ready again').length - 1
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  /** Returns the exit code. */
+  async stop(): Promise<number | null> {
     this.#command.child.kill('SIGINT')
-    await this.#command.ended()
+    return (await this.#command.ended()).code
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop()
     await this.#dir[Symbol.asyncDispose]()
   }
 }

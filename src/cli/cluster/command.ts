@@ -3,14 +3,12 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { logLevels } from '../../server/settings/settings.ts'
 import { brokersOption, httpOption, outputOption, verb } from '../terminal/options.ts'
 import { collect, parseDuration, parsePair, wholeNumber } from '../terminal/values.ts'
-
-/** More are no help to a Raft group, and none to a laptop. */
-const nodesMax = 9
+import { nodesMax } from './roster.ts'
 
 export function define(program: Command): void {
   const cluster = program
     .command('cluster')
-    .description('Run a local cluster; describe, check, shrink and recover a cluster.')
+    .description('Run and grow a local cluster; describe, check, shrink and recover a cluster.')
   verb(cluster, 'info', 'Describe a cluster: nodes, leaders and problems (tidelog only).')
     .addOption(brokersOption())
     .addOption(outputOption())
@@ -83,6 +81,12 @@ export function define(program: Command): void {
     .action(async flags => {
       process.exitCode = await (await import('./start.ts')).startCluster(flags)
     })
+  verb(cluster, 'add', 'Add a node to the cluster that `cluster start` runs on this machine.')
+    .option('-D, --data-dir <DIR>', 'the data directory of `cluster start`', './data-cluster')
+    .option('--rack <NAME>', 'the node’s rack (default: the next one of `cluster start --rack`)')
+    .option('--roles <ROLES>', 'broker, storage or broker,storage (default: both)')
+    .addOption(outputOption())
+    .action(async flags => (await import('./add.ts')).addNode(flags))
 }
 
 function parseRacks(text: string): readonly string[] {

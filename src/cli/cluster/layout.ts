@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
+import { tableOf } from '../terminal/output.ts'
 
 export interface LayoutOptions {
   readonly nodes: number
@@ -79,20 +80,49 @@ function refuseImpossible(nodes: readonly LocalNode[]): void {
   }
 }
 
-/** What a node is started with. */
-export function startWords(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
+/** What a founder is started with. */
+export function startWords(node: LocalNode, founders: readonly LocalNode[], more: readonly string[]): string[] {
+  const peers = founders.map(each => `${each.nodeId}@localhost:${each.peer}`).join(',')
+  return [...wordsOf(node, { peers }), ...more]
+}
+
+/** What a node that was added is started with. */
+export function joinWords(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
+  const others = all.filter(({ nodeId }) => nodeId !== node.nodeId)
+  // The last node of a cluster asks nobody, but only `--join` gives it an inter-node port without a secret.
+  const join = (others.length > 0 ? others : [node]).map(({ peer }) => `localhost:${peer}`).join(',')
+  return [...wordsOf(node, { join, 'peer-port': node.peer }), ...more]
+}
+
+function wordsOf(node: LocalNode, ofCluster: Readonly<Record<string, string | number>>): string[] {
   const { nodeId, kafka, text, http, dataDir } = node
-  const peers = all.map(each => `${each.nodeId}@localhost:${each.peer}`).join(',')
   const flags = {
     'node-id': nodeId,
-    peers,
+    ...ofCluster,
     'data-dir': dataDir,
     host: 'localhost',
     port: kafka,
     'text-port': text ?? 'off',
     'http-port': http ?? 'off',
   }
-  return ['start', ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]), ...more]
+  return ['start', ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)])]
+}
+
+export const addressOf = (port: number | null) => (port === null ? null : `localhost:${port}`)
+
+export function nodeTable(nodes: readonly LocalNode[], pids: ReadonlyMap<number, number>): string {
+  return tableOf<LocalNode>(
+    [
+      { title: 'node', of: ({ nodeId }) => nodeId, right: true },
+      { title: 'kafka', of: ({ kafka }) => addressOf(kafka) },
+      { title: 'text', of: ({ text }) => addressOf(text) },
+      { title: 'http', of: ({ http }) => addressOf(http) },
+      { title: 'peers', of: ({ peer }) => addressOf(peer) },
+      { title: 'process', of: ({ nodeId }) => pids.get(nodeId) ?? null, right: true },
+      { title: 'data', of: ({ dataDir }) => dataDir },
+    ],
+    nodes,
+  )
 }
 
 /**

@@ -1,6 +1,17 @@
 /** Whether processes that are about to start can have their ports, so that this is said before any of them is there. */
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { bind, isTaken, type WantedPort } from '../../platform/sockets/bind.ts'
+import { type Door, type LocalNode, portOptions } from './layout.ts'
+
+/** Every port must be free. An error names the option that the port comes from. */
+export async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
+  for (const node of nodes) {
+    for (const [door, portOption] of Object.entries(portOptions)) {
+      const port = node[door as Door]
+      if (port !== null) await tryPort({ host: 'localhost', port, portOption })
+    }
+  }
+}
 
 /** Gives back the port; throws `LISTEN` where somebody else has it. */
 export async function tryPort(wanted: WantedPort): Promise<number> {

@@ -7,9 +7,15 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { newSupervisor, type SupervisorEffect, type SupervisorEvent, step } from './supervisor.ts'
 
+/** A program and its arguments. */
+export type ProcessCommand = readonly [string, ...string[]]
+
+/** Starts one more node and returns its process id; null during a stop. */
+export type AddProcess = (node: number, command: ProcessCommand) => number | null
+
 export interface ProcessesOptions {
-  /** By the node's number: the program and its arguments. */
-  readonly commands: ReadonlyMap<number, readonly [string, ...string[]]>
+  /** By the node's number. */
+  readonly commands: ReadonlyMap<number, ProcessCommand>
   readonly restarts: boolean
   /** As of a `Supervisor`. */
   readonly mayLack?: number
@@ -18,12 +24,14 @@ export interface ProcessesOptions {
   readonly onLine: ((node: number, line: string) => void) | null
   /** The line by which a node says that clients are served. */
   readonly onReady?: (node: number, line: string) => void
+  /** Returns why the node has left the cluster, or null if it has not. */
+  readonly onEnded?: (node: number, code: number | null) => string | null
   /** Something that a node has sent over its channel. */
   readonly onMessage?: (message: unknown) => void
   /** Of the cluster as a whole. */
   readonly say: (text: string) => void
   /** Every node has a process: for the first time. */
-  readonly onStarted: (pids: ReadonlyMap<number, number>) => void
+  readonly onStarted: (pids: ReadonlyMap<number, number>, add: AddProcess) => void
   /** Every node is ready; `again` where that was so before. */
   readonly onWhole: (again: boolean) => void
 }
@@ -34,13 +42,14 @@ const readyLine = /^tidelog ready /
 const environment = { TIDELOG_STOPS_WITH_PARENT: '1' }
 
 /** This very program, as it was started. */
-export function ownProgram(): readonly [string, ...string[]] {
+export function ownProgram(): ProcessCommand {
   return [process.execPath, ...process.execArgv, process.argv[1] as string]
 }
 
 /** Runs the nodes until the end of all; `stopped` gives an event for each time that somebody asks for it. */
 export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void) => void): Promise<number> {
   const supervisor = newSupervisor([...options.commands.keys()], options.restarts, options.mayLack)
+  const commands = new Map(options.commands)
   const children = new Map<number, ChildProcess>()
   return new Promise(resolve => {
     const happen = (event: SupervisorEvent): void => {
@@ -50,7 +59,7 @@ export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void
     const perform = (effect: SupervisorEffect): void => {
       switch (effect.do) {
         case 'spawn':
-          children.set(effect.node, start(options, effect.node, happen))
+          children.set(effect.node, start({ ...options, commands }, effect.node, happen))
           return
         case 'ask to stop':
           children.get(effect.node)?.kill('SIGTERM')
@@ -74,15 +83,21 @@ export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void
           resolve(effect.exitCode)
       }
     }
+    const add: AddProcess = (node, command) => {
+      commands.set(node, command)
+      children.delete(node)
+      happen({ type: 'add', node })
+      return children.get(node)?.pid ?? null
+    }
     onStop(() => happen({ type: 'stop' }))
     happen({ type: 'start' })
-    options.onStarted(new Map([...children].map(([node, { pid }]) => [node, pid ?? 0])))
+    options.onStarted(new Map([...children].map(([node, { pid }]) => [node, pid ?? 0])), add)
   })
 }
 
 function start(options: ProcessesOptions, node: number, happen: (event: SupervisorEvent) => void) {
-  const { commands, environmentOf, onLine, onReady, onMessage } = options
-  const [file, ...words] = commands.get(node) as readonly [string, ...string[]]
+  const { commands, environmentOf, onLine, onReady, onEnded, onMessage } = options
+  const [file, ...words] = commands.get(node) as ProcessCommand
   const child = spawn(file, words, {
     env: { ...environmentOf(node), ...environment },
     stdio: ['ignore', 'pipe', onLine === null ? 'inherit' : 'pipe', 'ipc'],
@@ -100,6 +115,9 @@ function start(options: ProcessesOptions, node: number, happen: (event: Supervis
   if (onMessage !== undefined) child.on('message', onMessage)
   // Closed when it has ended and its last words are read.
   child.on('error', error => line(error.message))
-  child.on('close', (code, signal) => happen({ type: 'ended', node, code, signal }))
+  child.on('close', (code, signal) => {
+    const whyLeft = onEnded?.(node, code) ?? null
+    happen({ type: 'ended', node, code, signal, ...(whyLeft !== null && { whyLeft }) })
+  })
   return child
 }

@@ -6,20 +6,14 @@ import { exitCodes } from '../../base/errors.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import type { LogLevel } from '../../server/settings/settings.ts'
 import { CliError } from '../terminal/failure.ts'
-import { note, paint, tableOf, write } from '../terminal/output.ts'
+import { note, paint, write } from '../terminal/output.ts'
 import { onStopSignals } from '../terminal/stop-signal.ts'
-import {
-  type Door,
-  directoryProblem,
-  folderOf,
-  type LayoutOptions,
-  type LocalNode,
-  layOut,
-  portOptions,
-  startWords,
-} from './layout.ts'
-import { tryPort } from './ports.ts'
-import { ownProgram, runProcesses } from './processes.ts'
+import { openControlPort } from './control-port.ts'
+import { directoryProblem, folderOf, type LayoutOptions, layOut, nodeTable } from './layout.ts'
+import { Members } from './members.ts'
+import { checkPorts } from './ports.ts'
+import { type AddProcess, ownProgram, type ProcessesOptions, runProcesses } from './processes.ts'
+import { deleteRoster, foundingRoster, highestIdOf, loadRoster, membersOf, type Roster } from './roster.ts'
 
 export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'httpPort' | 'peerPort'> {
   readonly textPort?: number | 'off'
@@ -40,13 +34,11 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   if (flags.stateless === true && (flags.store ?? process.env['TIDELOG_STORE']) === undefined) {
     throw new CliError(exitCodes.config, '--stateless keeps everything in an object store: add --store URL')
   }
-  const nodes = await findRoom({
-    ...flags,
-    textPort: flags.textPort ?? null,
-    httpPort: flags.httpPort ?? null,
-    peerPort: flags.peerPort ?? null,
-  })
-  await takeFolders(dataDir, nodes, flags.stateless === true)
+  const changed = await changedRoster(flags)
+  const roster = changed ?? foundingRoster(flags.nodes)
+  const ports = { textPort: flags.textPort ?? null, httpPort: flags.httpPort ?? null, peerPort: flags.peerPort ?? null }
+  const layout = await findRoom({ ...flags, ...ports }, roster)
+  await takeFolders(dataDir, roster, changed === null, flags.stateless === true)
   const more = [
     ...(flags.set ?? []).flatMap(([name, value]) => ['--set', `${name}=${value}`]),
     ...(flags.store === undefined ? [] : ['--store', flags.store]),
@@ -55,50 +47,45 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
     flags.logLevel,
   ]
   const racks = flags.rack?.flat() ?? []
-  const rackOf = ({ nodeId }: LocalNode) => (racks.length === 0 ? [] : [`--rack=${racks[(nodeId - 1) % racks.length]}`])
-  const commands = new Map(
-    nodes.map(node => [
-      node.nodeId,
-      [...program, ...startWords(node, nodes, [...more, ...rackOf(node)])] as [string, ...string[]],
-    ]),
-  )
+  const members = new Members({ layout, program, flags: more, racks }, roster)
+  let addProcess: AddProcess = () => null
+  using control = await openControlPort(dataDir, wishes => members.add(wishes, addProcess))
   const showLine = await lineWriter()
-  const kafka = nodes.map(node => `localhost:${node.kafka}`).join(',')
-  const onStarted = (pids: ReadonlyMap<number, number>) => print(tableText(nodes, pids))
-  const onWhole = (again: boolean) => {
-    if (again) return note('all nodes are ready again')
-    const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
-    print(`tidelog cluster ready kafka=${kafka} data=${dataDir}\n`)
-    note(`all nodes are ready after ${seconds} s; Ctrl-C stops the cluster`)
+  const options: ProcessesOptions = {
+    commands: new Map(members.nodes.map(node => [node.nodeId, members.commandOf(node)])),
+    restarts: flags.restart,
+    environmentOf,
+    say: note,
+    onLine(node, line) {
+      members.onLine(node, line)
+      showLine(node, line)
+    },
+    onReady: node => members.onReady(node),
+    onEnded: (node, code) => members.onEnded(node, code),
+    onStarted(pids, add) {
+      addProcess = add
+      print(nodeTable(members.nodes, pids))
+    },
+    onWhole(again) {
+      if (again) return note('all nodes are ready again')
+      control.publish()
+      const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
+      const kafka = members.nodes.map(node => `localhost:${node.kafka}`).join(',')
+      print(`tidelog cluster ready kafka=${kafka} data=${dataDir}\n`)
+      note(`all nodes are ready after ${seconds} s; Ctrl-C stops the cluster`)
+    },
   }
-  const options = { commands, restarts: flags.restart, environmentOf, onLine: showLine, say: note, onStarted, onWhole }
   return await runProcesses(options, ask => onStopSignals(ask))
 }
 
 /** One address cannot be that of several nodes. */
-const ofOneNode = ['TIDELOG_ADVERTISE', 'TIDELOG_PEER_HOST', 'TIDELOG_PEER_PORT']
+const ofOneNode = ['TIDELOG_ADVERTISE', 'TIDELOG_PEER_HOST', 'TIDELOG_PEER_PORT', 'TIDELOG_PEER_ADVERTISE']
 const environmentOf = () =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofOneNode.includes(name)))
 
 /** Whoever waited for it may be gone; that ends nothing. */
 function print(text: string): void {
   write(text).catch(() => undefined)
-}
-
-function tableText(nodes: readonly LocalNode[], pids: ReadonlyMap<number, number>): string {
-  const at = (port: number | null) => (port === null ? null : `localhost:${port}`)
-  return tableOf<LocalNode>(
-    [
-      { title: 'node', of: ({ nodeId }) => nodeId, right: true },
-      { title: 'kafka', of: ({ kafka }) => at(kafka) },
-      { title: 'text', of: ({ text }) => at(text) },
-      { title: 'http', of: ({ http }) => at(http) },
-      { title: 'peers', of: ({ peer }) => at(peer) },
-      { title: 'process', of: ({ nodeId }) => pids.get(nodeId) ?? null, right: true },
-      { title: 'data', of: ({ dataDir }) => dataDir },
-    ],
-    nodes,
-  )
 }
 
 // Ports and folders.
@@ -108,46 +95,56 @@ const attemptsMax = 50
 /** The system gives these to nobody: not while the nodes are on their way, nor while one is started again. */
 const portsOfNobody = [10_000, 19_000] as const
 
-/** Every port must be free, which is said by the option that it comes from. Base port 0 looks for free ones. */
-async function findRoom(options: LayoutOptions): Promise<readonly LocalNode[]> {
-  if (options.basePort !== 0) {
-    const nodes = layOut(options)
-    await checkPorts(nodes)
-    return nodes
+/** Base port 0 looks for free ports. */
+async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutOptions> {
+  const members = membersOf(roster)
+  const check = async (layout: LayoutOptions) => {
+    const places = layOut({ ...layout, nodes: highestIdOf(roster) })
+    await checkPorts(places.filter(({ nodeId }) => members.includes(nodeId)))
+    return layout
   }
+  if (options.basePort !== 0) return check(options)
   for (let attempt = 1; ; attempt++) {
     try {
       // It may come to ports that another option names.
-      const nodes = layOut({ ...options, basePort: randomInt(...portsOfNobody) })
-      await checkPorts(nodes)
-      return nodes
+      return await check({ ...options, basePort: randomInt(...portsOfNobody) })
     } catch (error) {
       if (attempt === attemptsMax) throw error
     }
   }
 }
 
-async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
-  for (const node of nodes) {
-    for (const [door, portOption] of Object.entries(portOptions)) {
-      const port = node[door as Door]
-      if (port !== null) await tryPort({ host: 'localhost', port, portOption })
-    }
-  }
+/** Null unless nodes were added or removed. Whoever has deleted the data of all nodes begins anew, unless they are stateless. */
+async function changedRoster({ dataDir, nodes, stateless }: ClusterStartFlags): Promise<Roster | null> {
+  const roster = loadRoster(dataDir)
+  if (roster === null || (stateless !== true && (await usedFolders(dataDir)).length === 0)) return null
+  if (nodes === roster.founders || nodes === membersOf(roster).length) return roster
+  const has = `has a cluster of nodes ${membersOf(roster).join(', ')}`
+  throw new CliError(
+    exitCodes.config,
+    `${dataDir} ${has}; start it with -n ${roster.founders}, or choose another --data-dir`,
+  )
 }
 
-/** Made before any node is started: how many there are says how many nodes the cluster has. */
-async function takeFolders(dataDir: string, nodes: readonly LocalNode[], isStateless: boolean): Promise<void> {
+/** Made before any node is started: without a roster, their number says how many nodes the cluster has. */
+async function takeFolders(dataDir: string, roster: Roster, isUnchanged: boolean, isStateless: boolean): Promise<void> {
   await makeDataDir(dataDir)
-  const names = await readdir(dataDir)
+  if (isUnchanged) {
+    // The directory of a stateless node may have been deleted.
+    const used = isStateless ? [] : await usedFolders(dataDir)
+    const problem = directoryProblem(dataDir, await readdir(dataDir), used, roster.founders)
+    if (problem !== null) throw new CliError(exitCodes.config, problem)
+    deleteRoster(dataDir)
+  }
+  for (const nodeId of membersOf(roster)) await makeDataDir(join(dataDir, folderOf(nodeId)))
+}
+
+async function usedFolders(dataDir: string): Promise<string[]> {
   const used: string[] = []
-  for (const name of names.filter(each => /^node-\d+$/.test(each))) {
+  for (const name of (await readdir(dataDir)).filter(each => /^node-\d+$/.test(each))) {
     if ((await readdir(join(dataDir, name))).length > 0) used.push(name)
   }
-  // The directory of a stateless node may have been deleted.
-  const problem = directoryProblem(dataDir, names, isStateless ? [] : used, nodes.length)
-  if (problem !== null) throw new CliError(exitCodes.config, problem)
-  for (const { nodeId } of nodes) await makeDataDir(join(dataDir, folderOf(nodeId)))
+  return used
 }
 
 // What the nodes say.

@@ -23,6 +23,27 @@ function lineOf(effect: SupervisorEffect): string {
 }
 
 describe('a local cluster', () => {
+  it('takes over a node that is added, but none while it stops', () => {
+    const { happen, ready, ended } = cluster()
+    ready(1, 2, 3)
+    assert.deepEqual(happen({ type: 'add', node: 4 }), ['spawn 4'])
+    assert.deepEqual(ready(4), ['say node 4 has joined'])
+    assert.match(ended(4, 'SIGKILL').join(), /rest 4/)
+    happen({ type: 'stop' })
+    assert.deepEqual(happen({ type: 'add', node: 5 }), [])
+  })
+
+  it('starts without a node that turns out to have left, and does not count that as a failure', () => {
+    const { happen, ready, ended } = cluster()
+    ready(1, 2)
+    assert.deepEqual(happen({ type: 'ended', node: 3, code: 78, signal: null, whyLeft: 'it was removed' }), [
+      'say node 3 ended (exit code 78) and is not started again: it was removed',
+      'whole false',
+    ])
+    happen({ type: 'stop' })
+    assert.deepEqual([...ended(1, 0), ...ended(2, 0)], ['end 0'])
+  })
+
   it('starts all nodes at once, and is whole when the last is ready', () => {
     const supervisor = newSupervisor([1, 2], true)
     assert.deepEqual(step(supervisor, { type: 'start' }).map(lineOf), ['spawn 1', 'spawn 2'])

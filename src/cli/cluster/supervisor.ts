@@ -15,10 +15,12 @@ interface Supervised {
   phase: Phase
   /** Ends in a row without having been ready. */
   failures: number
+  /** It was added, and has not been ready yet. */
+  isNew?: boolean
 }
 
 export interface Supervisor {
-  readonly nodes: ReadonlyMap<number, Supervised>
+  readonly nodes: Map<number, Supervised>
   readonly restarts: boolean
   /** How many nodes may be given up at the start while the others go on. */
   readonly mayLack: number
@@ -32,7 +34,15 @@ export type SupervisorEvent =
   | { readonly type: 'start' }
   /** The node's line says that clients are served. */
   | { readonly type: 'ready'; readonly node: number }
-  | { readonly type: 'ended'; readonly node: number; readonly code: number | null; readonly signal: string | null }
+  | {
+      readonly type: 'ended'
+      readonly node: number
+      readonly code: number | null
+      readonly signal: string | null
+      /** The node is no member any more, and its end is no failure. */
+      readonly whyLeft?: string
+    }
+  | { readonly type: 'add'; readonly node: number }
   | { readonly type: 'rested'; readonly node: number }
   | { readonly type: 'stop' }
   /** The time for a stop is over, or somebody asked for it again. */
@@ -73,6 +83,10 @@ export function step(supervisor: Supervisor, event: SupervisorEvent): Supervisor
   switch (event.type) {
     case 'start':
       return [...supervisor.nodes.keys()].map(node => ({ do: 'spawn', node }))
+    case 'add':
+      if (supervisor.isStopping) return []
+      supervisor.nodes.set(event.node, { phase: 'starting', failures: 0, isNew: true })
+      return [{ do: 'spawn', node: event.node }]
     case 'ready':
       return onReady(supervisor, event.node)
     case 'ended':
@@ -100,6 +114,10 @@ function onReady(supervisor: Supervisor, nodeId: number): SupervisorEffect[] {
   if (node?.phase !== 'starting') return []
   node.phase = 'ready'
   node.failures = 0
+  if (node.isNew === true) {
+    node.isNew = false
+    return [{ do: 'say', text: `node ${nodeId} has joined` }]
+  }
   const again = supervisor.wasWhole
   const told: SupervisorEffect[] = again ? [{ do: 'say', text: `node ${nodeId} is back` }] : []
   return [...told, ...whenWhole(supervisor)]
@@ -115,7 +133,7 @@ function whenWhole(supervisor: Supervisor): SupervisorEffect[] {
 
 function onEnded(
   supervisor: Supervisor,
-  { node: nodeId, code, signal }: Extract<SupervisorEvent, { type: 'ended' }>,
+  { node: nodeId, code, signal, whyLeft }: Extract<SupervisorEvent, { type: 'ended' }>,
 ): SupervisorEffect[] {
   const node = supervisor.nodes.get(nodeId)
   if (node === undefined) return []
@@ -124,6 +142,11 @@ function onEnded(
   if (supervisor.isStopping) {
     node.phase = 'given up'
     return endWhenAllAre(supervisor)
+  }
+  if (whyLeft !== undefined) {
+    supervisor.nodes.delete(nodeId)
+    const whole = supervisor.wasWhole ? [] : whenWhole(supervisor)
+    return [{ do: 'say', text: `${how} and is not started again: ${whyLeft}` }, ...whole, ...endWhenAllAre(supervisor)]
   }
   if (lasting.has(code) || !supervisor.restarts) {
     node.phase = 'given up'

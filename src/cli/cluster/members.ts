@@ -1,0 +1,143 @@
+/** The nodes of a running `cluster start`: their command lines, and which of them come and go. */
+import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { exitCodes } from '../../base/errors.ts'
+import { changeNodeApi } from '../../broker/internal/change-node.ts'
+import { makeDataDir } from '../../server/data-dir/data-dir.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { CliError } from '../terminal/failure.ts'
+import type { AddedNode } from './control-port.ts'
+import { joinWords, type LayoutOptions, type LocalNode, layOut, startWords } from './layout.ts'
+import { checkPorts } from './ports.ts'
+import type { AddProcess, ProcessCommand } from './processes.ts'
+import { highestIdOf, membersOf, type NodeWishes, nodesMax, type Roster, saveRoster } from './roster.ts'
+
+export interface MembersOptions {
+  readonly layout: LayoutOptions
+  readonly program: ProcessCommand
+  /** For all nodes. */
+  readonly flags: readonly string[]
+  /** Given in turn to the nodes that have none of their own. */
+  readonly racks: readonly string[]
+}
+
+export const joinMsMax = 60_000
+const askMsMax = 5_000
+
+/** The two messages with which a node stops after its removal: it has read the metadata, or another node has refused it. */
+const removalText = /this node was removed|was removed from the cluster and stops/
+
+export class Members {
+  readonly #options: MembersOptions
+  #roster: Roster
+  /** The last line of each node that is not part of its log, or is a fatal one. */
+  readonly #lastWords = new Map<number, string>()
+  /** Added nodes that were never ready. Each is told null when it is, or why it failed. */
+  readonly #joining = new Map<number, (failure: string | null) => void>()
+  /** Ids are chosen one at a time. */
+  #turn: Promise<unknown> = Promise.resolve()
+
+  constructor(options: MembersOptions, roster: Roster) {
+    this.#options = options
+    this.#roster = roster
+  }
+
+  get nodes(): readonly LocalNode[] {
+    return membersOf(this.#roster).map(nodeId => this.#placeOf(nodeId))
+  }
+
+  commandOf(node: LocalNode): ProcessCommand {
+    const { layout, program, flags, racks } = this.#options
+    const added = this.#roster.added.find(({ nodeId }) => nodeId === node.nodeId)
+    const rack = added?.rack ?? racks[(node.nodeId - 1) % racks.length]
+    const more = [
+      ...flags,
+      ...(rack === undefined ? [] : [`--rack=${rack}`]),
+      ...(added?.roles === undefined ? [] : [`--roles=${added.roles}`]),
+    ]
+    if (added !== undefined) return [...program, ...joinWords(node, this.nodes, more)]
+    return [...program, ...startWords(node, layOut({ ...layout, nodes: this.#roster.founders }), more)]
+  }
+
+  /** Resolves when the node serves clients. */
+  async add(wishes: NodeWishes, addProcess: AddProcess): Promise<AddedNode> {
+    const enrolled = this.#turn.then(() => this.#enroll(wishes))
+    this.#turn = enrolled.catch(() => undefined)
+    const node = await enrolled
+    const { nodeId } = node
+    const joined = new Promise<string | null>(resolve => this.#joining.set(nodeId, resolve))
+    const pid = addProcess(nodeId, this.commandOf(node))
+    if (pid === null)
+      throw new CliError(exitCodes.runtime, `the cluster is stopping; node ${nodeId} joins at its next start`)
+    const failure = await Promise.race([joined, sleep(joinMsMax, undefined, { ref: false })])
+    if (failure === null) return { ...node, pid }
+    if (failure !== undefined) throw new CliError(exitCodes.config, `node ${nodeId} did not start: ${failure}`)
+    throw new CliError(
+      exitCodes.unhealthy,
+      `node ${nodeId} has not joined yet, and keeps trying; see the cluster’s log`,
+    )
+  }
+
+  onLine(nodeId: number, line: string): void {
+    if (!line.startsWith('{') || line.includes('"level":"fatal"')) this.#lastWords.set(nodeId, line)
+  }
+
+  onReady(nodeId: number): void {
+    this.#joining.get(nodeId)?.(null)
+    this.#joining.delete(nodeId)
+  }
+
+  /** Returns why the node is no member any more; null if it still is one. */
+  onEnded(nodeId: number, code: number | null): string | null {
+    const lastWords = this.#lastWords.get(nodeId) ?? ''
+    this.#lastWords.delete(nodeId)
+    if (code !== exitCodes.config && code !== exitCodes.usage) return null
+    const { added, removed } = this.#roster
+    if (removalText.test(lastWords)) {
+      this.#save({ ...this.#roster, removed: [...removed, nodeId] })
+      return 'it was removed from the cluster'
+    }
+    const tell = this.#joining.get(nodeId)
+    if (tell === undefined) return null
+    this.#joining.delete(nodeId)
+    tell(lastWords.replace(/^tidelog: /, ''))
+    const { dataDir } = this.#placeOf(nodeId)
+    // With an identity the cluster knows it, and a later start must run it.
+    if (existsSync(join(dataDir, 'identity'))) return null
+    rmSync(dataDir, { recursive: true, force: true })
+    this.#save({ ...this.#roster, added: added.filter(node => node.nodeId !== nodeId) })
+    return 'it could not join the cluster'
+  }
+
+  async #enroll({ rack, roles }: NodeWishes): Promise<LocalNode> {
+    if (this.nodes.length >= nodesMax)
+      throw new CliError(exitCodes.usage, `a cluster on one machine has ${nodesMax} nodes at most`)
+    let nodeId = highestIdOf(this.#roster) + 1
+    while (existsSync(this.#placeOf(nodeId).dataDir) || (await this.#isKnown(nodeId))) nodeId++
+    const node = this.#placeOf(nodeId)
+    await checkPorts([node])
+    await makeDataDir(node.dataDir)
+    const added = { nodeId, ...(rack !== undefined && { rack }), ...(roles !== undefined && { roles }) }
+    this.#save({ ...this.#roster, added: [...this.#roster.added, added] })
+    return node
+  }
+
+  /** A node that somebody has started with `--join` must not be replaced. False also where the cluster does not tell. */
+  async #isKnown(nodeId: number): Promise<boolean> {
+    const { askAny } = await import('./ask-any.ts')
+    const asking = { brokers: this.nodes.map(({ kafka }) => `localhost:${kafka}`).join(','), waitMs: askMsMax }
+    const request = { nodeId, action: 'describe', acceptsDataLoss: false }
+    const response = await askAny(asking, changeNodeApi, request).catch(() => null)
+    return response !== null && kafkaErrorName(response.errorCode) === 'NONE'
+  }
+
+  #placeOf(nodeId: number): LocalNode {
+    return layOut({ ...this.#options.layout, nodes: nodeId }).at(-1) as LocalNode
+  }
+
+  #save(roster: Roster): void {
+    saveRoster(this.#options.layout.dataDir, roster)
+    this.#roster = roster
+  }
+}
