@@ -85,6 +85,19 @@ describe('files for running a broker', () => {
     }
   })
 
+  it('Kubernetes has the pods beyond the founders join them', () => {
+    const [founder, later] = [2, 3].map(
+      index => settingsInImage(environmentOf(readManifest(), 'orders', index)).cluster,
+    )
+    assert.equal(founder?.join, undefined)
+    assert.deepEqual(
+      later?.join,
+      founder?.nodes.map(({ address }) => address),
+    )
+    const address = { host: 'tidelog-3.tidelog-nodes.orders.svc.cluster.local', port: 9093 }
+    assert.deepEqual(later?.nodes, [{ nodeId: 3, address }])
+  })
+
   it('Kubernetes goes on with a rollout when the restarted node has its replicas, and gives it hours for that', () => {
     const objects = parseAllDocuments(read('kubernetes', 'tidelog.yaml')).map(document => document.toJS())
     const [{ startupProbe, readinessProbe }] = objects.find(({ kind }) => kind === 'StatefulSet').spec.template.spec

@@ -4,7 +4,8 @@
 #     tidelog certs node tidelog tidelog.streaming tidelog.streaming.svc tidelog.streaming.svc.cluster.local \
 #       tidelog-0.tidelog-nodes tidelog-0.tidelog-nodes.streaming.svc.cluster.local \
 #       tidelog-1.tidelog-nodes tidelog-1.tidelog-nodes.streaming.svc.cluster.local \
-#       tidelog-2.tidelog-nodes tidelog-2.tidelog-nodes.streaming.svc.cluster.local
+#       tidelog-2.tidelog-nodes tidelog-2.tidelog-nodes.streaming.svc.cluster.local \
+#       $(seq -f tidelog-%g.tidelog-nodes.streaming.svc.cluster.local 3 11)
 #     kubectl create namespace streaming
 #     kubectl -n streaming create secret generic tidelog --from-literal=cluster-secret=$(openssl rand -hex 32) \
 #       --from-literal=first-user=admin:$(openssl rand -hex 16) \
@@ -13,6 +14,8 @@
 #
 # Clients connect to tidelog.streaming.svc.cluster.local:9092 with security.protocol=SASL_SSL, and trust certs/authority.pem. The
 # password of admin is in the secret, under first-user.
+#
+# The certificate names twelve pods. To add pods or take them away, see "Scale on Kubernetes" in docs/operations.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -45,6 +48,7 @@ metadata:
   labels: { app: tidelog }
 spec:
   serviceName: tidelog-nodes
+  # At least the three pods of TIDELOG_PEERS. Drain a node before you lower this.
   replicas: 3
   # The first start needs all nodes at once, so the pods start in parallel.
   podManagementPolicy: Parallel
@@ -81,7 +85,7 @@ spec:
         - name: tidelog
           image: tidelog
           env:
-            # 0, 1 or 2.
+            # The pod's number.
             - name: TIDELOG_NODE_ID
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
@@ -96,6 +100,9 @@ spec:
               value: $(POD_NAMESPACE).svc.cluster.local
             - name: TIDELOG_PEERS
               value: 0@tidelog-0.tidelog-nodes:9093,1@tidelog-1.tidelog-nodes:9093,2@tidelog-2.tidelog-nodes:9093
+            # For the pods that TIDELOG_PEERS does not name.
+            - name: TIDELOG_JOIN
+              value: tidelog-0.tidelog-nodes:9093,tidelog-1.tidelog-nodes:9093,tidelog-2.tidelog-nodes:9093
             # The full name, because the short one resolves only in this namespace.
             - name: TIDELOG_ADVERTISE
               value: $(POD_NAME).tidelog-nodes.$(SERVICE_DOMAIN):9092

@@ -64,6 +64,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Produce and consume': 'test/clients/readme.test.ts',
   'Command line': 'test/clients/cli-session.test.ts',
   'Enable TLS and SASL with rolling restarts': 'test/operations/closing.test.ts',
+  'Scale on Kubernetes': 'test/operations/kubernetes.test.ts',
   'One machine with many cores': 'test/clients/shards.test.ts',
   'Try tiered storage and restore a lost disk': 'test/clients/object-storage.test.ts',
   'Use S3': 'test/clients/cli-store.test.ts',

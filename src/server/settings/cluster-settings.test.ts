@@ -195,7 +195,7 @@ describe('a node without --peers', () => {
       [{ join: '0.0.0.0:9093' }, /cannot be connected to/],
       [{ join: 'a:9093' }, /reachable only from this machine/],
       [{ join: 'localhost:1', port: '9093' }, /choose another --peer-port/],
-      [{ join: 'localhost:1', peers: '1@localhost:2', 'node-id': '1' }, /--peers founds a cluster, and --join joins/],
+      [{ join: 'localhost:1', peers: '1@localhost:2' }, /--peers founds a cluster, and --join joins/],
       [{ join: 'localhost:1', 'peer-advertise': '0.0.0.0:1' }, /no address that other nodes can connect to/],
     ]
     for (const [flags, why] of cases) assertWrong(flags, why)

@@ -59,9 +59,13 @@ export function readCluster(
   let cluster: ClusterSettings | string
   if (join !== undefined) {
     const contacts = parseJoin(join.text)
-    if (peers !== undefined && !peers.isKafkas) {
-      cluster = `${peers.place} founds a cluster, and ${join.place} joins one that runs; leave out one of them.`
-    } else cluster = typeof contacts === 'string' ? `${join.place} ${contacts}.` : clusterWithoutPeers(given, contacts)
+    if (typeof contacts === 'string') cluster = `${join.place} ${contacts}.`
+    else if (peers === undefined || peers.isKafkas) cluster = clusterWithoutPeers(given, contacts)
+    else if (given.nodeId !== null) cluster = foundOrJoin(peers, contacts, given)
+    else {
+      const todo = 'leave out one of them, or set --node-id'
+      cluster = `${peers.place} founds a cluster, and ${join.place} joins one that runs; ${todo}.`
+    }
   } else if (peers !== undefined) {
     const nodes = parsePeers(peers.text)
     cluster = typeof nodes === 'string' ? `${peers.place} ${nodes}.` : clusterOf({ ...given, nodes })
@@ -89,6 +93,18 @@ export function readCluster(
   if (typeof cluster !== 'string') return cluster
   errors.push(cluster)
   return null
+}
+
+/** With both options, the nodes that `--peers` names are founders and all others join. The pods of a StatefulSet share their settings. */
+function foundOrJoin(
+  peers: GivenSetting,
+  contacts: readonly Address[],
+  given: Omit<GivenCluster, 'nodes'>,
+): ClusterSettings | string {
+  const nodes = parsePeers(peers.text)
+  if (typeof nodes === 'string') return `${peers.place} ${nodes}.`
+  const isFounder = nodes.some(({ nodeId }) => nodeId === given.nodeId)
+  return isFounder ? clusterOf({ ...given, nodes }) : clusterWithoutPeers(given, contacts)
 }
 
 /** `ID@HOST:PORT`, several with commas between them; or why it is no such list, as the end of a sentence. */

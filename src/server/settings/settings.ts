@@ -192,7 +192,7 @@ export const optionTable = [
     name: 'join',
     value: 'HOST:PORT,…',
     default: null,
-    help: 'join a running cluster through the inter-node address of any of its nodes; with --node-id, replace that node',
+    help: 'join a running cluster through the inter-node address of any of its nodes; with --node-id, replace that node; with --peers too, only nodes that it does not name join',
   },
   {
     name: 'roles',

@@ -33,7 +33,8 @@ interface Pod {
 export class Kubernetes {
   readonly #options: KubernetesOptions
   readonly #container: Container
-  readonly #ordinals: readonly number[]
+  /** Of every pod that there ever was. */
+  readonly #ordinals: number[]
   readonly #kubelet: Agent
   readonly #pods = new Map<number, Pod>()
   readonly #volumeClaims = new Map<string, string>()
@@ -72,20 +73,38 @@ export class Kubernetes {
 
   /** `kubectl rollout restart`: from the highest ordinal down, each pod when the one before is ready. */
   async rolloutRestart(): Promise<void> {
-    const { network, manifest } = this.#options
-    const { terminationGracePeriodSeconds = 30 } = manifest.statefulSet.spec.template.spec
-    for (const ordinal of this.#ordinals.toReversed()) {
-      const pod = this.#pod(ordinal)
-      assert.ok(await this.#passes(pod, this.#container.livenessProbe), `${pod.host.name} fails its liveness probe`)
-      pod.isReady = false
-      this.#publishNames()
-      await pod.sandbox.stop(terminationGracePeriodSeconds * 1000)
-      this.#pods.delete(ordinal)
-      this.#publishNames()
-      await network.removeHost(pod.host)
+    for (const ordinal of [...this.#pods.keys()].sort((a, b) => b - a)) {
+      await this.#delete(ordinal)
       await this.#create(ordinal)
       await this.#awaitReady(ordinal)
     }
+  }
+
+  /** `kubectl scale`, until all pods are ready. Pods go from the highest ordinal down, and their volumes stay. */
+  async scale(replicas: number): Promise<void> {
+    while (this.#pods.size > replicas) await this.#delete(this.#pods.size - 1)
+    const added = [...Array(replicas).keys()].slice(this.#pods.size)
+    this.#ordinals.push(...added.filter(ordinal => !this.#ordinals.includes(ordinal)))
+    for (const ordinal of added) await this.#create(ordinal)
+    for (const ordinal of added) await this.#awaitReady(ordinal)
+  }
+
+  /** `kubectl delete pvc`. */
+  deleteClaim(name: string): void {
+    assert.ok(this.#volumeClaims.delete(name), `there is no claim ${name}`)
+  }
+
+  async #delete(ordinal: number): Promise<void> {
+    const { network, manifest } = this.#options
+    const { terminationGracePeriodSeconds = 30 } = manifest.statefulSet.spec.template.spec
+    const pod = this.#pod(ordinal)
+    assert.ok(await this.#passes(pod, this.#container.livenessProbe), `${pod.host.name} fails its liveness probe`)
+    pod.isReady = false
+    this.#publishNames()
+    await pod.sandbox.stop(terminationGracePeriodSeconds * 1000)
+    this.#pods.delete(ordinal)
+    this.#publishNames()
+    await network.removeHost(pod.host)
   }
 
   async #create(ordinal: number): Promise<void> {
