@@ -7,6 +7,7 @@ import { invariant } from '../../base/invariant.ts'
 import type { Found } from '../cores/mutants/mutants.ts'
 import type { Edit } from '../single/mutant-list.ts'
 import { copyMutated } from '../single/mutants.ts'
+import { disklessMutants } from './diskless-mutants.ts'
 import { joinMutants } from './join-mutants.ts'
 import { leavingMutants } from './leaving/mutants.ts'
 import { rackMutants } from './rack-mutants.ts'
@@ -30,6 +31,7 @@ const ownClock: Edit = {
 }
 
 export const nodesMutants: readonly NodesMutant[] = [
+  ...disklessMutants,
   ...statelessMutants,
   {
     name: 'keeps the files of cache copies at a start',

@@ -53,10 +53,4 @@ export const statelessMutants = [
     seedsMax: 5,
     edits: [{ file: restoring, find: 'await listLogAfter(io.store, clusterId, key)', replace: '[]' }],
   },
-  {
-    name: 'stateless nodes of different eras connect',
-    scenario: 'stateless-majority',
-    seedsMax: 20,
-    edits: [{ file: 'src/node/links.ts', find: 'other.#stateless?.era === this.#stateless?.era &&', replace: '' }],
-  },
 ]
