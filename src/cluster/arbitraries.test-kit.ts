@@ -345,7 +345,14 @@ function journalCommand(
   const object = `b${journal}-1-1-${pick}`
   if (what === 'closeJournal') return { do: what, journal }
   if (what === 'trimJournal')
-    return { do: what, journal, version: version + off, from: from + amount, shared: [object] }
+    return {
+      do: what,
+      journal,
+      version: version + off,
+      from: from + amount,
+      shared: [object],
+      store: pick % 2 ? 'v' : '',
+    }
   const segments = journals.segmentsOf(journal).map(({ partition: { topicId, index }, segment: { id, base, end } }) => {
     const to = (end ?? base + amount) as Offset
     const archive = to > base ? [{ object, position: 64, length: 100, base, end: to, crc: 1, etag: '' }] : []

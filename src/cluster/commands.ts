@@ -373,11 +373,11 @@ export const commandTables = {
     0,
     elastic,
   ),
-  /** What a takeover needs of a journal from now on (`journals.ts`); `version` is the journal's. */
+  /** What a takeover needs of a journal from now on (`journals.ts`); `version` is the journal's. The objects from `from` on are in `store`. */
   trimJournal: row(
     60,
     'TrimJournal',
-    { journal: int64, version: int64, from: int64, shared: array(string) },
+    { journal: int64, version: int64, from: int64, shared: array(string), store: string },
     0,
     diskless,
   ),

@@ -23,14 +23,14 @@ export const sharedObjectsMax = 64
 /** Refused once the journal is closed: a takeover may be reading what the trim would let go. */
 export function trimJournal(
   { journals }: Metadata,
-  { journal: id, version, from, shared }: CommandOf<'trimJournal'>,
+  { journal: id, version, from, shared, store }: CommandOf<'trimJournal'>,
 ): Outcome {
   const journal = journals.records.get(id)
   if (journal?.state !== 'open') return refused('STALE', 'the journal is closed')
   if (journal.version !== version) return refused('STALE', `the journal is at version ${journal.version}`)
   if (from < journal.from) return refused('INVALID', 'what was trimmed stays so')
   if (shared.length > sharedObjectsMax) return refused('INVALID', 'the journal has too many shared objects')
-  journals.records.set(id, { ...journal, version: version + 1, from, shared })
+  journals.records.set(id, { ...journal, version: version + 1, from, shared, store })
   return done()
 }
 
@@ -114,11 +114,12 @@ export function followJournals(metadata: Metadata): void {
   // This command is counted when it is done.
   const applied = metadata.applied + 1
   for (const journal of journals.records.values()) {
-    const { id, state, store } = journal
+    const { id, state } = journal
     if (state === 'open' || journals.pendingCount(id) > 0) continue
     if (state === 'closed') {
       journals.records.set(id, { ...journal, state: 'taken in', shared: [] })
-      if (store === '') metadata.condemn(folderOfJournal(id), applied)
+      // Also where it ended on a volume: it may have been in the object store before.
+      metadata.condemn(folderOfJournal(id), applied)
     }
     if (journals.isUsed(id)) continue
     journals.records.delete(id)

@@ -38,7 +38,7 @@ test('the stored segments of a writer share one journal and have one replica, wh
 
 test('a restart closes the journal: no cache copy is trusted, no segment is resumed, and nothing is trimmed', () => {
   const { cluster, first, journal, refusalOf } = withJournal()
-  const trim = (version: number): Command => ({ do: 'trimJournal', journal, version, from: 5, shared: [] })
+  const trim = (version: number): Command => ({ do: 'trimJournal', journal, version, from: 5, shared: [], store: '' })
   assert.deepEqual([refusalOf(trim(0)), refusalOf(trim(0))], [null, 'STALE'])
   cluster.start(1)
   const [sealed, open] = cluster.partition(first).chain

@@ -16,7 +16,7 @@ export interface Journal {
   readonly id: number
   readonly nodeId: NodeId
   readonly incarnation: number
-  /** Where its numbered objects are; empty for the cluster's object store, which always has the shared objects. */
+  /** The id of the volume that has its numbered objects; empty for the cluster's object store, which always has the shared objects. */
   readonly store: string
   readonly state: JournalState
   /** Rises with every trim. */

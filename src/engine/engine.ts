@@ -377,6 +377,7 @@ export class Engine implements Storage, AsyncDisposable {
 
   /** Writers, coordinators and the lead go to other nodes, while clients are still answered. */
   async handOver(): Promise<void> {
+    if (this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
     await this.#node?.stop()
   }
 

@@ -8,7 +8,6 @@ import type { KeepingDisk } from '../backup/keeping-disk.ts'
 import type { NodeId } from '../base/ids.ts'
 import { type Command, diskless } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
-import type { Journal } from '../cluster/journals.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { archiveSettings } from '../config/tiering-settings.ts'
 import { turnsOf } from '../log/background-pace.ts'
@@ -67,7 +66,7 @@ export class Services {
     const shared = { store, copies, node, others, compute, propose, onEvent, fail }
     this.#parts = parts
     this.archive = openArchive(parts)
-    this.diskless = this.archive && openDiskless(this.archive, fail)
+    this.diskless = this.archive && openDiskless(this.archive, parts)
     copies.cacheWatcher = this.diskless
     this.compactor = new Compactor({ ...shared, settings: settings.compaction, topics: () => topics.sorted() })
     this.integrity = new Integrity({
@@ -108,6 +107,7 @@ export class Services {
     this.health.stop()
     this.#replication.stop()
     if (isClean && this.diskless?.isWaiting === true) await this.diskless.drain()
+    if (isClean && this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
     await Promise.all([this.archive?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
   }
 
@@ -117,11 +117,10 @@ export class Services {
   }
 }
 
-function openDiskless(archive: Archive, fail: (error: unknown) => void): Diskless {
+function openDiskless(archive: Archive, { io, fail }: ServicesParts): Diskless {
   const { parts, copies, reader } = archive
-  const storeOf = ({ store }: Pick<Journal, 'store'>) => (store === '' ? parts.storeFor('journal') : null)
   const opened = new Diskless(
-    { ...parts, storeOf, fail },
+    { ...parts, volume: io.volume ?? null, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
   archive.otherWarning = () => opened.warning

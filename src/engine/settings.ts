@@ -14,6 +14,7 @@ import type { Disk } from '../io/disk.ts'
 import type { Network } from '../io/network.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import type { Random } from '../io/random.ts'
+import type { Volume } from '../io/volume.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { NodeSettings } from '../node/ports.ts'
@@ -31,6 +32,8 @@ export interface EngineIo {
   readonly storeUrl?: string
   /** Nothing is done in the store before this, and the metadata do not hear of it: a start may yet refuse it. */
   readonly storeTried?: Promise<void>
+  /** Of `--journal-store`. */
+  readonly volume?: Volume | null
 }
 
 export interface EngineSettings {

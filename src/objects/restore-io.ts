@@ -6,12 +6,15 @@ import type { Metadata } from '../cluster/metadata.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import type { Random } from '../io/random.ts'
+import type { MountedVolume } from '../io/volume.ts'
 import type { KnownOutcomes, TransactionOutcomes } from './holes.ts'
 import type { ClusterId, ObjectName } from './keys.ts'
 
 export interface RestoreIo {
   /** Asks again by itself where that may help. */
   readonly store: Pick<ObjectStore, 'put' | 'get' | 'list'>
+  /** What is at `--journal-store`. */
+  readonly volume?: MountedVolume | null
   readonly disk: Disk
   readonly random: Random
   readonly nowMs: number

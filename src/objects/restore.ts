@@ -13,6 +13,7 @@ import {
   archivedBytes,
   archivedEnd,
   isArchived,
+  isInJournal,
   type Partition,
   type PartitionId,
   type Segment,
@@ -38,6 +39,13 @@ export interface Kept {
 /** By the copy of the metadata alone. */
 export function keptOf({ chain, logStartOffset }: Partition): Kept {
   return goOn({ chain: [], end: chain[0]?.base ?? logStartOffset, rest: chain, logStartOffset })
+}
+
+/** Of a partition whose journal is still to be taken over: all its segments, of which the last may have no end yet. */
+export function keptForTakeover({ chain, logStartOffset }: Partition): Kept {
+  const kept = chain.filter(({ state }) => state !== 'deleting').map(withoutCopies)
+  const last = kept.at(-1) as Segment
+  return { chain: kept, end: last.end ?? last.base, rest: [], logStartOffset }
 }
 
 /** As far as the copy knows the archive. */
@@ -177,7 +185,7 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.era = era
   metadata.security.putAll(copy.security)
   metadata.brokerConfigs = copy.brokerConfigs
-  // They are all taken in. Their records keep the shared objects that ranges lie in.
+  // None is open. The records of those that are taken in keep the shared objects that ranges lie in.
   for (const [id, journal] of copy.journals.records) metadata.journals.records.set(id, journal)
   for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)
   metadata.retiredDisks = copy.retiredDisks
@@ -231,7 +239,7 @@ function restoredPartition(
     nextEpoch: partition.nextEpoch + 1,
     leaderEpoch: epochIn(Math.max(...epochs)),
     logStartOffset,
-    chain: chain.filter(segment => (segment.end as Offset) > logStartOffset),
+    chain: chain.filter(segment => segment.end === null || segment.end > logStartOffset),
     assignment: [],
     movedFrom: [],
   }
@@ -240,6 +248,10 @@ function restoredPartition(
 function lossOf({ name, partitions }: Topic, highWatermark: (index: number) => number): TopicLoss {
   let [restored, missing] = [0, 0]
   for (const [index, partition] of partitions.entries()) {
+    if (partition.chain.some(isInJournal)) {
+      restored += Math.max(0, highWatermark(index) - partition.logStartOffset)
+      continue
+    }
     const end = endOf(partition)
     const holes = partition.chain.flatMap(({ archive }) => archive.filter(range => range.length === 0))
     const lost = holes.reduce((sum, range) => sum + range.end - range.base, 0)
@@ -256,5 +268,7 @@ export function restoredEnd({ restoredFrom, topics }: Metadata, id: PartitionId)
   const partition = restoredFrom === 0 ? undefined : topics.get(id.topicId)?.partitions[id.index]
   if (partition === undefined) return null
   const younger = partition.chain.find(segment => segment.id >= restoredFrom)
+  // Nothing is missing of a partition that waits for a takeover, wherever that finds its end.
+  if (younger === undefined && partition.chain.at(-1)?.end === null) return Number.MAX_SAFE_INTEGER as Offset
   return younger?.base ?? (endOf(partition) as Offset)
 }

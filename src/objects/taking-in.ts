@@ -6,7 +6,7 @@
 import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { sideBySide } from '../base/side-by-side.ts'
-import { type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
+import { isInJournal, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
 import { transactionTopicName } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { pagesOf } from '../io/object-store.ts'
@@ -16,7 +16,7 @@ import { putHole } from './hole-object.ts'
 import type { KnownOutcomes } from './holes.ts'
 import { parsePartitionKey, partitionFolder } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
-import { type Kept, keptOf, takeIn } from './restore.ts'
+import { type Kept, keptForTakeover, keptOf, takeIn } from './restore.ts'
 import { type FoundObjects, isLost, nameOf, type RestoreIo, type Taking } from './restore-io.ts'
 
 /** Partitions whose folders are listed side by side. */
@@ -71,6 +71,7 @@ const namedMax = 10
  */
 async function takeInOne(io: Taking, state: Metadata, id: PartitionId): Promise<Kept> {
   const partition = state.partition(id)
+  if (partition?.chain.some(isInJournal) === true) return keptForTakeover(partition)
   for (let kept = keptOf(partition as NonNullable<typeof partition>); ; ) {
     const run = await takeInRun(io, state, id, kept)
     const { best, objects } = run

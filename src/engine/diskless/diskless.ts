@@ -17,6 +17,8 @@ import { whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { Uploader, type UploadHooks } from '../tiering/uploader.ts'
 import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
+import type { JournalPlace } from './gatherer.ts'
+import { JournalVolume } from './journal-volume.ts'
 import { type Admittance, JournalWriter } from './journal-writer.ts'
 import type { DisklessParts } from './parts.ts'
 import { Takeovers } from './takeovers.ts'
@@ -37,6 +39,7 @@ const warnMs = 10_000
 /** A disk that stays full cannot finish the cache copies that are to be uploaded. A takeover needs none. */
 const fullMsMax = 30_000
 const drainMsMax = 2000
+const leaveMsMax = 5000
 
 export class Diskless implements CacheWatcher {
   readonly #parts: DisklessParts
@@ -45,15 +48,22 @@ export class Diskless implements CacheWatcher {
   readonly #opened = new WeakMap<SegmentCopy, { readonly journal: number; readonly applied: number }>()
   readonly #waiters = new Set<() => void>()
   readonly #work = new Map<string, Promise<void>>()
+  readonly #volume: JournalVolume | null
   #writer: JournalWriter | null = null
   #timer: Timer | null = null
   #isStarted = false
+  /** The metadata has this node's registration, and so every journal that was closed before. */
+  #isCaughtUp = false
+  #isLeaving = false
   #hadRoomMs = 0
   #trial: Promise<string | null> | null = null
 
   constructor(parts: DisklessParts, hooks: UploadHooks) {
     this.#parts = parts
-    this.#takeovers = new Takeovers(parts)
+    this.#volume = parts.volume && new JournalVolume(parts, parts.volume, () => this.#writer?.followPlace())
+    this.#takeovers = new Takeovers(parts, ({ store }) =>
+      store === '' ? parts.storeFor('journal') : (this.#volume?.storeOf(store) ?? null),
+    )
     const cached = {
       due: () => dueUploads(parts, this.#segments()),
       onFailed: (segment: SegmentId, why: string) => this.#writer?.close(`segment ${segment} ${why}`),
@@ -70,7 +80,13 @@ export class Diskless implements CacheWatcher {
   /** The metadata has changed. */
   changed(): void {
     if (!this.#isStarted) return
-    const { records } = this.#parts.node().metadata.journals
+    const { metadata, peer } = this.#parts.node()
+    if (!this.#isCaughtUp && metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation) {
+      this.#isCaughtUp = true
+      this.#takeovers.start()
+      if (this.hasVolume) this.#lookIn(0)
+    }
+    const { records } = metadata.journals
     let closed = 0
     for (const { state } of records.values()) if (state === 'closed') closed++
     if (closed > this.#takeovers.count) this.#lookIn(0)
@@ -85,6 +101,20 @@ export class Diskless implements CacheWatcher {
     const { clock, life } = this.#parts
     const untilMs = clock.monotonicMs() + drainMsMax
     while (this.isWaiting && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
+  }
+
+  get hasVolume(): boolean {
+    return this.#volume !== null
+  }
+
+  /** Before a graceful stop: the journal moves to the object store, so that its takeover needs no volume. */
+  async leaveVolume(): Promise<void> {
+    if (this.#isLeaving) return
+    const { clock, life } = this.#parts
+    const untilMs = clock.monotonicMs() + leaveMsMax
+    this.#isLeaving = true
+    this.#writer?.followPlace()
+    while (this.#writer?.mayBeOnVolume === true && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
   }
 
   /** After the end of `life`. */
@@ -138,15 +168,22 @@ export class Diskless implements CacheWatcher {
   #writerOf(id: number): JournalWriter | null {
     if (this.#writer?.id === id) return this.#writer
     const journal = this.#parts.node().metadata.journals.records.get(id)
-    const store = journal?.state === 'open' ? this.#parts.storeOf(journal) : null
-    if (journal === undefined || store === null) return null
+    if (journal?.state !== 'open') return null
     this.#writer?.stop()
-    this.#writer = new JournalWriter(this.#parts, journal, store, () => {
+    const wanted = () => this.#wantedPlace()
+    this.#writer = new JournalWriter(this.#parts, journal, wanted, () => {
       for (const waiter of this.#waiters) waiter()
     })
     this.#hadRoomMs = this.#parts.clock.monotonicMs()
     if (this.#timer === null) this.#lookIn(lookMsMax)
     return this.#writer
+  }
+
+  /** The volume of a node that is about to go may go with it. */
+  #wantedPlace(): JournalPlace {
+    const { node, nodeId, storeFor } = this.#parts
+    const isStaying = !this.#isLeaving && node().metadata.nodes.get(nodeId)?.state === 'active'
+    return (isStaying ? this.#volume?.usable : null) ?? { id: '', store: storeFor('journal') }
   }
 
   // ── for operators
@@ -164,7 +201,12 @@ export class Diskless implements CacheWatcher {
   /** Why stored topics take no records here; null while they do. */
   get warning(): string | null {
     const isStill = (this.#writer?.stillMs ?? 0) >= warnMs
-    return this.#takeovers.problem ?? (isStill ? 'topics with tidelog.flush=store wait for the object store' : null)
+    return (
+      this.#takeovers.problem ??
+      (isStill ? 'topics with tidelog.flush=store wait for the object store' : null) ??
+      this.#volume?.problem ??
+      null
+    )
   }
 
   // ── in the background
@@ -180,8 +222,16 @@ export class Diskless implements CacheWatcher {
       if (this.#parts.node().isOver || this.#parts.life.isOver) return
       this.#takeovers.look()
       this.#lookAtOwn()
-      if (this.#writer !== null || this.#takeovers.count > 0) this.#lookIn(lookMsMax)
+      this.#lookAtVolume()
+      if (this.#writer !== null || this.#takeovers.count > 0 || this.hasVolume) this.#lookIn(lookMsMax)
     })
+  }
+
+  #lookAtVolume(): void {
+    const volume = this.#volume
+    if (volume === null || !this.#isCaughtUp) return
+    this.#run('the volume', () => volume.look())
+    this.#run('the sweep of the volume', () => volume.sweep())
   }
 
   #lookAtOwn(): void {

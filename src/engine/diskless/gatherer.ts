@@ -29,6 +29,13 @@ export interface GathererHooks {
   readonly onError: (error: unknown) => void
 }
 
+/** Where a journal's numbered objects are. */
+export interface JournalPlace {
+  /** As the journal's record has it: of a volume, or empty for the object store. */
+  readonly id: string
+  readonly store: ObjectStore
+}
+
 interface Shared {
   readonly ref: ObjectRef
   readonly segments: readonly SegmentId[]
@@ -42,24 +49,32 @@ const pieceBytes = 2 << 20
 const stretchesPerTurn = 200
 const retryMs = 1000
 const keysMax = 1000
+/** A volume takes hundreds of small objects a second. A takeover reads each of them, and each takes a block of the file system. */
+const gatherFromCount = 4096
+const untrimmedCountMax = 65_536
+const moveLookMs = 50
 
 export class Gatherer {
   readonly #parts: DisklessParts
   readonly #journal: number
-  readonly #journalStore: ObjectStore
   readonly #hooks: GathererHooks
   readonly #ledger = new JournalLedger()
   /** As the journal's record has them. */
   #shared: readonly Shared[] = []
   #from = 0
+  #place: JournalPlace
+  /** Where the journal is to go on once all of it is gathered. */
+  #nextPlace: JournalPlace | null = null
+  #acknowledgedBelow = 0
+  #gatheredBelow = 0
   /** Since when an acknowledged object waits to be gathered. */
   #sinceMs: number | null = null
   #isWorking = false
 
-  constructor(parts: DisklessParts, journal: number, journalStore: ObjectStore, hooks: GathererHooks) {
+  constructor(parts: DisklessParts, journal: number, place: JournalPlace, hooks: GathererHooks) {
     this.#parts = parts
     this.#journal = journal
-    this.#journalStore = journalStore
+    this.#place = place
     this.#hooks = hooks
   }
 
@@ -69,11 +84,13 @@ export class Gatherer {
 
   /** The journal is as long as it may be: producers wait. */
   get isBehind(): boolean {
+    if (this.#acknowledgedBelow - this.#from >= untrimmedCountMax) return true
     return this.#ledger.untrimmedBytes >= 2 * this.#parts.settings.sharedBytes
   }
 
   acknowledged(object: SentObject): void {
     this.#sinceMs ??= this.#parts.clock.monotonicMs()
+    this.#acknowledgedBelow = object.number + 1
     this.#ledger.acknowledged(object)
     this.#ledger.settle(this.#commitOf)
     if (this.#isDue) this.#work()
@@ -85,9 +102,21 @@ export class Gatherer {
     if (this.#isDue || this.#needed().length < this.#shared.length) this.#work()
   }
 
+  /** Resolves when the journal's record names that place, and needs no numbered object from before. None is acknowledged meanwhile. */
+  async moveTo(place: JournalPlace): Promise<void> {
+    this.#nextPlace = place
+    while (this.#nextPlace !== null) {
+      this.look()
+      await this.#pause(moveLookMs)
+    }
+  }
+
   get #isDue(): boolean {
     const { clock, settings } = this.#parts
-    if (this.#sinceMs === null || this.#shared.length >= sharedObjectsMax) return false
+    if (this.#shared.length >= sharedObjectsMax) return false
+    if (this.#nextPlace !== null) return true
+    if (this.#sinceMs === null) return false
+    if (this.#acknowledgedBelow - this.#gatheredBelow >= gatherFromCount) return true
     return (
       this.#ledger.ungatheredBytes >= settings.sharedBytes || clock.monotonicMs() - this.#sinceMs >= settings.sharedMs
     )
@@ -134,24 +163,30 @@ export class Gatherer {
 
   async #gatherAndTrim(): Promise<void> {
     let from = this.#from
+    const before = this.#place
+    let place = before
     const added: Shared[] = []
     if (this.#isDue) {
       const gathered = this.#ledger.gather(id => this.#pending(id) !== null)
       from = gathered.from
+      this.#gatheredBelow = this.#acknowledgedBelow
+      if (gathered.isAll) place = this.#nextPlace ?? before
       this.#sinceMs = gathered.isAll ? null : this.#parts.clock.monotonicMs()
       added.push(...(await this.#put(gathered.stretches)))
     }
     const shared = [...this.#needed(), ...added]
     const dropped = this.#shared.filter(one => !shared.includes(one))
-    if (from === this.#from && added.length + dropped.length === 0) return
-    await this.#trim(from, shared)
+    if (from === this.#from && place === before && added.length + dropped.length === 0) return
+    await this.#trim(from, shared, place.id)
     // The newest of the trimmed objects stays. It shows a node with outdated metadata that those before it were there.
     const numbers = Array.from({ length: from - this.#from }, (_, i) => this.#from + i - 1).filter(one => one >= 0)
     this.#shared = shared
     this.#from = from
+    this.#place = place
+    if (place === this.#nextPlace) this.#nextPlace = null
     this.#ledger.trimmed(from)
     this.#hooks.onTrimmed()
-    this.#delete(numbers, dropped).catch(this.#hooks.onError)
+    this.#delete(before.store, numbers, dropped).catch(this.#hooks.onError)
   }
 
   async #put(stretches: readonly Gathered[]): Promise<Shared[]> {
@@ -191,7 +226,7 @@ export class Gatherer {
   }
 
   /** The record's version tells whether a request without a response was applied, and keeps a late one from being applied. */
-  async #trim(from: number, shared: readonly Shared[]): Promise<void> {
+  async #trim(from: number, shared: readonly Shared[], store: string): Promise<void> {
     const record = () => this.#parts.node().metadata.journals.records.get(this.#journal)
     const version = record()?.version ?? 0
     const refs = shared.map(({ ref }) => ref)
@@ -203,17 +238,18 @@ export class Gatherer {
         version,
         from,
         shared: refs,
+        store,
       })
       if (outcome?.ok !== true) await this.#pause(retryMs)
     }
   }
 
   /** What is not deleted here goes with the journal's folders. */
-  async #delete(numbers: readonly number[], shared: readonly Shared[]): Promise<void> {
+  async #delete(store: ObjectStore, numbers: readonly number[], shared: readonly Shared[]): Promise<void> {
     const { clusterId, storeFor } = this.#parts
     await whenStored(this.#parts)
     const numbered = numbers.map(number => journalObjectKey(clusterId, this.#journal, number))
-    await this.#remove(this.#journalStore, numbered)
+    await this.#remove(store, numbered)
     await this.#remove(
       storeFor('delete'),
       shared.map(({ ref }) => sharedObjectKey(clusterId, ref)),

@@ -2,6 +2,10 @@
  * Writes this node's open journal: takes the batches of its stored segments, puts them as numbered objects, and tells the chain what the store
  * has. `objects/journal/queue.ts` decides what goes when; `gatherer.ts` keeps the journal short.
  *
+ * A journal begins in the object store, and can move between that and a volume:
+ *
+ *     stop acknowledging ──► gather all, and name the new place in the trim ──► stored ──► put there what is not acknowledged
+ *
  * Whatever goes wrong for good, the journal is closed. The takeover then sorts it out from the store alone.
  */
 
@@ -13,7 +17,6 @@ import type { Batch } from '../../chain/messages.ts'
 import { sequenced } from '../../chain/replica.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
-import type { ObjectStore } from '../../io/object-store.ts'
 import { noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
 import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-object.ts'
 import { JournalQueue, type SentObject } from '../../objects/journal/queue.ts'
@@ -22,8 +25,8 @@ import { journalObjectKey } from '../../objects/keys.ts'
 import { askAgain } from '../../objects/retry.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { decided } from '../tiering/parts.ts'
-import { Gatherer } from './gatherer.ts'
-import type { DisklessParts } from './parts.ts'
+import { Gatherer, type JournalPlace } from './gatherer.ts'
+import { type DisklessParts, whenStored } from './parts.ts'
 
 /** `refuse`: the store has stood still, and requests that wait for it must not use up the memory of those that do not. */
 export type Admittance = 'take' | 'wait' | 'refuse'
@@ -42,34 +45,67 @@ interface OpenSegment {
 const windowBytesMax = 64 << 20
 const stalledMs = 3000
 const retryMsMax = 1000
+/** Between two puts to a volume, which cost nothing. */
+const volumeAckMs = 2
 
 export class JournalWriter {
   readonly id: number
   readonly gatherer: Gatherer
   readonly #parts: DisklessParts
   readonly #journal: Journal
-  readonly #store: ObjectStore
+  readonly #wanted: () => JournalPlace
   readonly #onRoom: () => void
   readonly #queue: JournalQueue
   readonly #segments = new Map<SegmentId, OpenSegment>()
+  /** Null during a move. A put counts only while this is the very object that it began with. */
+  #place: JournalPlace | null
   #heldBytes = 0
   #timer: { readonly timer: Timer; readonly dueMs: number } | null = null
   /** When batches were last acknowledged, or began to wait. */
   #progressMs = 0
   #isStopped = false
 
-  constructor(parts: DisklessParts, journal: Journal, store: ObjectStore, onRoom: () => void) {
+  /** `wanted`: where the journal should be now. */
+  constructor(parts: DisklessParts, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
     this.id = journal.id
     this.#parts = parts
     this.#journal = journal
-    this.#store = store
+    this.#wanted = wanted
+    this.#place = { id: '', store: parts.storeFor('journal') }
     this.#onRoom = onRoom
     this.#queue = new JournalQueue({ objectBytes: parts.settings.journalObjectBytes, ackMs: parts.settings.ackMs })
-    this.gatherer = new Gatherer(parts, journal.id, store, {
+    this.gatherer = new Gatherer(parts, journal.id, this.#place, {
       isStopped: () => this.#isStopped,
       onTrimmed: () => this.#progress(),
       onError: error => this.#failed(error),
     })
+    this.followPlace()
+  }
+
+  /** A takeover may need a volume. */
+  get mayBeOnVolume(): boolean {
+    return !this.#isStopped && this.#place?.id !== ''
+  }
+
+  /** Begins a move if the journal is not where it should be. */
+  followPlace(): void {
+    const wanted = this.#wanted()
+    if (this.#isStopped || this.#place === null || this.#place.id === wanted.id) return
+    this.#place = null
+    this.#moveTo({ ...wanted }).catch(error => this.#failed(error))
+  }
+
+  /** A restore from before the move would look for the journal in its former place. */
+  async #moveTo(place: JournalPlace): Promise<void> {
+    await this.gatherer.moveTo(place)
+    await whenStored(this.#parts)
+    if (this.#isStopped) return
+    const { ackMs } = this.#parts.settings
+    const unacknowledged = this.#queue.startOver(place.id === '' ? ackMs : Math.min(ackMs, volumeAckMs))
+    this.#place = place
+    for (const object of unacknowledged) this.#put(object, place).catch(error => this.#failed(error))
+    this.#schedule()
+    this.followPlace()
   }
 
   /** Appended and not acknowledged. */
@@ -131,6 +167,7 @@ export class JournalWriter {
       this.#segments.delete(id)
     }
     this.gatherer.look()
+    this.followPlace()
   }
 
   stop(): void {
@@ -163,24 +200,28 @@ export class JournalWriter {
     this.#timer?.timer.cancel()
     const timer = clock.setTimer(Math.max(dueMs - clock.monotonicMs(), 0), () => {
       this.#timer = null
+      const place = this.#place
+      if (place === null) return
       const object = this.#queue.take(Math.max(clock.monotonicMs(), dueMs))
-      if (object !== null) this.#put(object).catch(error => this.#failed(error))
+      if (object !== null) this.#put(object, place).catch(error => this.#failed(error))
       this.#schedule()
     })
     this.#timer = { timer, dueMs }
   }
 
-  async #put(object: SentObject): Promise<void> {
+  async #put(object: SentObject, place: JournalPlace): Promise<void> {
+    const { store } = place
     const { clusterId, life } = this.#parts
     const key = journalObjectKey(clusterId, this.id, object.number)
     const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
     // After a lost response the number is taken by this very object.
-    const put = async () =>
-      (await this.#store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(this.#store, key, body))
+    const put = async () => (await store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(store, key, body))
     const isStored = await askAgain(put, async waitMs => {
       await life.sleep(Math.min(waitMs, retryMsMax))
-      if (this.#isStopped) throw new TidelogError('CLOSED', 'the journal is closed')
+      if (this.#isStopped || this.#place !== place)
+        throw new TidelogError('CLOSED', 'the journal is closed, or has moved')
     })
+    if (this.#place !== place) return
     if (!isStored) this.close('another node has sealed it')
     if (this.#isStopped) return
     for (const acknowledged of this.#queue.stored(object.number)) this.#acknowledge(acknowledged)

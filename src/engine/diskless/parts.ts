@@ -1,11 +1,10 @@
 /** What the pieces of diskless storage have in common. */
-import type { Journal } from '../../cluster/journals.ts'
-import type { ObjectStore } from '../../io/object-store.ts'
+import type { Volume } from '../../io/volume.ts'
 import type { ArchiveParts } from '../tiering/parts.ts'
 
 export interface DisklessParts extends ArchiveParts {
-  /** The store that a journal's record names; null where this node cannot reach it. */
-  readonly storeOf: (journal: Pick<Journal, 'store'>) => ObjectStore | null
+  /** Null without `--journal-store`. */
+  readonly volume: Volume | null
   /** An invariant is broken; the process must stop. */
   readonly fail: (error: unknown) => void
 }

@@ -9,6 +9,7 @@ import type { PartitionId } from '../../chain/segment.ts'
 import { addPlacement, placeNext } from '../../cluster/control/placement.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { askAgain } from '../../objects/retry.ts'
@@ -35,10 +36,23 @@ const tellAgainMs = 60_000
 export class Takeovers {
   completed = 0
   readonly #parts: DisklessParts
+  readonly #storeOf: (journal: Journal) => ObjectStore | null
   readonly #watched = new Map<number, Watched>()
+  /** Journals on volumes that were closed when this node started: an operator may have started it for them. */
+  #awaited: ReadonlySet<number> = new Set()
 
-  constructor(parts: DisklessParts) {
+  /** `storeOf`: null for a volume that this node does not see. */
+  constructor(parts: DisklessParts, storeOf: (journal: Journal) => ObjectStore | null) {
     this.#parts = parts
+    this.#storeOf = storeOf
+  }
+
+  /** The metadata has this node's registration. */
+  start(): void {
+    const journals = [...this.#parts.node().metadata.journals.records.values()]
+    this.#awaited = new Set(
+      journals.filter(({ state, store }) => state === 'closed' && store !== '').map(({ id }) => id),
+    )
   }
 
   /** Closed journals whose segments wait. */
@@ -51,7 +65,7 @@ export class Takeovers {
   }
 
   look(): void {
-    const { node, clock, storeOf } = this.#parts
+    const { node, clock } = this.#parts
     const { records } = node().metadata.journals
     const nowMs = clock.monotonicMs()
     for (const id of this.#watched.keys()) if (records.get(id)?.state !== 'closed') this.#watched.delete(id)
@@ -61,13 +75,33 @@ export class Takeovers {
       const fresh = { sinceMs: nowMs, isUnderWay: false, problem: null, toldMs: Number.NEGATIVE_INFINITY }
       const watched = this.#watched.get(journal.id) ?? fresh
       this.#watched.set(journal.id, watched)
-      const store = storeOf(journal)
-      if (store === null || watched.isUnderWay || underWay >= underWayMax) continue
-      const turns = this.#rank(journal) + (watched.problem === null ? 0 : 0.2)
-      if (nowMs - watched.sinceMs < turns * turnMs) continue
+      if (watched.isUnderWay || underWay >= underWayMax) continue
+      const store = this.#storeOf(journal)
+      const waitedMs = nowMs - watched.sinceMs
+      if (store === null && !this.#mayGiveUp(journal, waitedMs)) {
+        if (waitedMs >= turnMs) this.#tell(journal, watched, missingVolumeText(journal))
+        continue
+      }
+      const turns = (this.#awaited.has(journal.id) ? 0 : this.#rank(journal)) + (watched.problem === null ? 0 : 0.2)
+      if (waitedMs < turns * turnMs) continue
       underWay++
       void this.#attempt(journal, store, watched)
     }
+  }
+
+  /** Not for a volume that goes missing later, as the flag may stay in a command; and only when every node that may see it has had its turn. */
+  #mayGiveUp({ id }: Journal, waitedMs: number): boolean {
+    const { logs, node } = this.#parts
+    const up = [...node().metadata.nodes.values()].filter(({ isUp }) => isUp)
+    return logs.settings.acceptDataLoss && this.#awaited.has(id) && waitedMs >= up.length * turnMs
+  }
+
+  #tell(journal: Journal, watched: Watched, why: string): void {
+    const { clock, report } = this.#parts
+    watched.problem = `the stored partitions of node ${journal.nodeId} wait for the takeover of its journal: ${why}`
+    if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
+    watched.toldMs = clock.monotonicMs()
+    report({ event: 'archive problem', what: watched.problem })
   }
 
   /** The journal's own node first, if it is back; the others in a circle, so that the journals of several nodes go to several. */
@@ -78,8 +112,8 @@ export class Takeovers {
     return up.filter(([id]) => place(id) < place(nodeId)).length
   }
 
-  async #attempt(journal: Journal, store: ObjectStore, watched: Watched): Promise<void> {
-    const { clock, node, report, fail } = this.#parts
+  async #attempt(journal: Journal, store: ObjectStore | null, watched: Watched): Promise<void> {
+    const { clock, node, fail } = this.#parts
     watched.isUnderWay = true
     try {
       await this.#takeOver(journal, store)
@@ -88,17 +122,14 @@ export class Takeovers {
       if (error instanceof InvariantViolation) fail(error)
       // Another node may have finished, and deleted what this one was reading.
       if (isClosed(error) || node().metadata.journals.records.get(journal.id)?.state !== 'closed') return
-      watched.problem = `the stored partitions of node ${journal.nodeId} wait for the takeover of its journal: ${(error as Error).message}`
-      if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
-      watched.toldMs = clock.monotonicMs()
-      report({ event: 'archive problem', what: watched.problem })
+      this.#tell(journal, watched, (error as Error).message)
     } finally {
       watched.isUnderWay = false
       watched.sinceMs = clock.monotonicMs()
     }
   }
 
-  async #takeOver(journal: Journal, journalStore: ObjectStore): Promise<void> {
+  async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
     const { clusterId, storeFor, nextName, node, clock, logs, report } = this.#parts
     const pending = pendingSegments(node().metadata, journal.id)
     // Readers and retrying producers are shown what is taken in, so a restore must find these segments too.
@@ -110,7 +141,10 @@ export class Takeovers {
       const advice = 'put the object back, or start a node with --accept-data-loss to continue without its records'
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
-    const stores = { store: this.#patient(storeFor('journal')), journalStore: this.#patient(journalStore) }
+    const stores = {
+      store: this.#patient(storeFor('journal')),
+      journalStore: journalStore && this.#patient(journalStore),
+    }
     const taken = await takeOverJournal({ clusterId, ...stores, nextName, onLoss }, journal, pending)
     await stored
     let count = 0

@@ -184,9 +184,15 @@ async function restart(parts: EntryParts, stored: ClusterId | null): Promise<Nod
     isWhole = false
     parts.warn(message)
   }
-  const { topics } = await restoreDisk({ ...parts, warn, nowMs: clock.nowMs(), isStateless: true }, clusterId, nodeId)
+  const { topics, volumes } = await restoreDisk(
+    { ...parts, warn, nowMs: clock.nowMs(), isStateless: true },
+    clusterId,
+    nodeId,
+  )
   const missing = topics.reduce((sum, topic) => sum + topic.missing, 0)
-  const loss = missing > 0 ? `${missing} records missing` : isWhole ? 'nothing missing' : 'see the warnings above'
+  const whole =
+    volumes.length > 0 ? `the newest records follow from the volumes ${volumes.join(', ')}` : 'nothing missing'
+  const loss = missing > 0 ? `${missing} records missing` : isWhole ? whole : 'see the warnings above'
   const count = `${topics.length} ${topics.length === 1 ? 'topic' : 'topics'}`
   info(stored === null ? 'founded a stateless cluster in the object store' : `back from the store: ${count}, ${loss}`)
   return (await statelessIdentity(disk)) as NodeIdentity

@@ -34,7 +34,7 @@ export interface SentObject extends JournalObject {
 export const putsMax = 8
 
 export class JournalQueue {
-  readonly #limits: QueueLimits
+  #limits: QueueLimits
   #waiting: QueuedBatch[] = []
   #waitingBytes = 0
   #sentBytes = 0
@@ -81,6 +81,13 @@ export class JournalQueue {
     const object = { number: storedBelow + this.#sent.length, storedBelow, parts, bytes }
     this.#sent.push({ object, isStored: false })
     return object
+  }
+
+  /** The journal goes on in another store, which has none of these. Returns the objects that are not acknowledged. */
+  startOver(ackMs: number): SentObject[] {
+    this.#limits = { ...this.#limits, ackMs }
+    for (const sent of this.#sent) sent.isStored = false
+    return this.#sent.map(({ object }) => object)
   }
 
   /** The store has this object. Returns those that are acknowledged by that, in their order. */

@@ -1,16 +1,23 @@
 /**
  * A restore takes over all journals before it looks at anything else. That fences their writers, if they still run, and leaves stored segments
  * like any that are whole in the store.
+ *
+ * A journal on a volume that this node does not see stays closed, and its partitions wait for a node that does.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { sideBySide } from '../../base/side-by-side.ts'
+import { isArchived, isStored } from '../../chain/segment.ts'
 import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
+import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Taking } from '../restore-io.ts'
 import { pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
 
 /** Each holds a part of its journal in memory. */
 const takeoversMax = 4
+
+export const missingVolumeText = ({ store }: Journal): string =>
+  `it is on the volume ${store}, which this node does not see; start a node with that volume as --journal-store, or with --accept-data-loss if the volume is lost for good`
 
 /** Changes `state`, and opens no segment. */
 export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: Metadata): Promise<void> {
@@ -24,13 +31,24 @@ export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: M
     closeJournal(state, journal.id)
     const pending = pendingSegments(state, journal.id)
     if (pending.length === 0) return
-    if (journal.store !== '')
-      throw new TidelogError('CONFIG', `journal ${journal.id} is in ${journal.store}, which this node cannot reach`)
-    const taken = await takeOverJournal({ ...io, journalStore: store, onLoss }, journal, pending)
+    const journalStore = journal.store === '' ? store : io.volume?.id === journal.store ? io.volume.store : null
+    if (journalStore === null && pending.every(one => canWait(state, one))) return
+    if (journalStore === null && io.acceptDataLoss !== true)
+      throw new TidelogError(
+        'CONFIG',
+        `the restore needs the journal of node ${journal.nodeId}: ${missingVolumeText(journal)}`,
+      )
+    const taken = await takeOverJournal({ ...io, journalStore, onLoss }, journal, pending)
     for (const command of takeInCommands(journal.id, taken, nowMs, () => null)) {
       const outcome = takeIn(state, command)
       if (!outcome.ok) throw new TidelogError('CORRUPT', `journal ${journal.id} cannot be taken in: ${outcome.message}`)
     }
   })
   followJournals(state)
+}
+
+/** A partition that has lost replicated segments is repaired by the restore, which has to know all its records for that. */
+function canWait(state: Metadata, { partition }: JournalSegment): boolean {
+  const chain = state.partition(partition)?.chain ?? []
+  return chain.every(segment => isStored(segment) || isArchived(segment) || segment.state === 'deleting')
 }

@@ -24,8 +24,8 @@ export interface TakeoverIo {
   readonly clusterId: ClusterId
   /** The cluster's store, with the shared objects. Both stores repeat a request where that may help. */
   readonly store: JournalStore
-  /** The store that the journal's record names. */
-  readonly journalStore: JournalStore
+  /** The store that the journal's record names; null for a volume that is given up. */
+  readonly journalStore: JournalStore | null
   /** Never given before. */
   readonly nextName: () => ObjectName
   /** Told of acknowledged records that are gone. It throws unless an operator has accepted the loss. */
@@ -65,17 +65,20 @@ export async function takeOverJournal(
     isDamaged = true
   }
   const orNull = <T>(read: () => Promise<T>) => readSound(read, onLoss)
-  const sizes = await sealJournal(io.journalStore, io.clusterId, journal, key => onLoss(`${key} is missing`))
+  const { journalStore } = io
+  if (journalStore === null) onLoss(`the volume ${journal.store} with the journal of node ${journal.nodeId} is missing`)
+  const sizes =
+    journalStore && (await sealJournal(journalStore, io.clusterId, journal, key => onLoss(`${key} is missing`)))
   const found = new Findings(io, journal.id, pending)
   const shared = journal.shared.map(ref => orNull(() => loadStretches(io.store, sharedObjectKey(io.clusterId, ref))))
   for (const [i, stretches] of (await Promise.all(shared)).entries())
     found.noteShared(journal.shared[i] as ObjectRef, stretches ?? [])
   const load = async ([number, length]: readonly [number, number]) => {
     const key = journalObjectKey(io.clusterId, journal.id, number)
-    const { bytes } = await io.journalStore.get(key, { from: 0, length })
+    const { bytes } = await (journalStore as JournalStore).get(key, { from: 0, length })
     return decodeJournalObject(flattenRope(bytes), key, journal.id, number)
   }
-  for (const group of groupsOf(sizes)) {
+  for (const group of groupsOf(sizes ?? new Map())) {
     const objects = await Promise.all(group.map(one => orNull(() => load(one))))
     for (const object of objects) if (object !== null) found.noteObject(object)
     if (found.heldBytes >= heldBytesMax) await found.putHeld()

@@ -33,6 +33,8 @@ export interface Restored {
   readonly nodeId: NodeId
   readonly era: number
   readonly topics: readonly TopicLoss[]
+  /** The ids of volumes whose journals are still to be taken over. */
+  readonly volumes: readonly string[]
 }
 
 /** `nodeId`: null for the one that made the newest copy. */
@@ -77,7 +79,8 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
     confirmed: incarnation,
     attempted: incarnation,
   })
-  return { nodeId: self.nodeId, era, topics }
+  const closed = [...metadata.journals.records.values()].filter(journal => journal.state === 'closed')
+  return { nodeId: self.nodeId, era, topics, volumes: [...new Set(closed.map(journal => journal.store))] }
 }
 
 /** Rejects with `REFUSED` where somebody else claims one at the same time. */

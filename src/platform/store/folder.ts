@@ -71,17 +71,19 @@ export class FolderStore implements ObjectStore {
   async #publish(draft: string, path: string, onlyNew: boolean): Promise<'stored' | 'exists'> {
     // Whoever removes the last object of a folder removes that, too: perhaps between the two steps.
     for (let attempt = 1; ; attempt++) {
+      let outcome: 'stored' | 'exists' = 'stored'
       try {
         await this.#makeFolders(dirname(path))
         await (onlyNew ? link(draft, path) : rename(draft, path))
       } catch (error) {
         const code = systemCode(error)
-        if (onlyNew && code === 'EEXIST') return 'exists'
         if (code === 'ENOENT' && attempt < 10) continue
-        throw error
+        if (!onlyNew || code !== 'EEXIST') throw error
+        outcome = 'exists'
       }
+      // Also where it exists: the put that linked it may have failed before this sync, and its caller goes by this one.
       await this.#syncToRoot(dirname(path))
-      return 'stored'
+      return outcome
     }
   }
 

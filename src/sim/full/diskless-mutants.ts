@@ -19,8 +19,8 @@ export const disklessMutants = [
   }),
   planted('frozen', 'overwrites the seal of its journal', {
     file: writer,
-    find: 'this.#store.put(key, body, crc32c, true)',
-    replace: 'this.#store.put(key, body, crc32c, false)',
+    find: 'store.put(key, body, crc32c, true)',
+    replace: 'store.put(key, body, crc32c, false)',
   }),
   planted('frozen', 'deletes the seal with the rest of a journal', {
     file: 'src/engine/tiering/cleaner.ts',

@@ -25,6 +25,7 @@ import { MemoryDisk, type MemoryDiskOptions } from '../fakes/disk.ts'
 import { FileSystem } from '../fakes/file-system.ts'
 import type { SimulatedBucket } from '../fakes/object-store.ts'
 import type { Scheduler } from '../fakes/scheduler.ts'
+import { mountPoint, type SimulatedVolume } from '../fakes/volume.ts'
 import { settingsOf, takingTime } from '../single/node.ts'
 import type { NodeTuning } from '../single/tuning.ts'
 import { inFull } from '../single/world.ts'
@@ -74,6 +75,10 @@ export class Machine {
   skewMs = 0
   /** Its `--rack`, from the next start on. */
   rack = ''
+  /** What is at its `--journal-store`. A node that starts while this is null has no such flag. */
+  volume: SimulatedVolume | null = null
+  /** Its `--accept-data-loss`, from the next start on. */
+  acceptsDataLoss = false
   /** Its `--roles`, from the next start on. */
   role: NodeRole = 'both'
   /** Its inter-node address, from the next start on. */
@@ -217,7 +222,8 @@ export class Machine {
     const chance = prng.fork()
     const random = { bytes: (length: number) => chance.bytes(length) }
     const store = bucket === null ? {} : { store: bucket.connect(isAlive), storeUrl: 'simulated' }
-    const io = { disk: life.disk, clock, random, compute: takingTime(clock, random), ...store }
+    const volume = this.volume && mountPoint(() => this.volume, isAlive)
+    const io = { disk: life.disk, volume, clock, random, compute: takingTime(clock, random), ...store }
     const fail = (error: unknown) => {
       if (life.isOver) return
       const isRemoved = this.mayBeRefused && error instanceof TidelogError && error.code === 'CONFIG'
@@ -248,7 +254,7 @@ export class Machine {
       fail,
     }
     const forBroker = { ...io, configs, onEvent, onFault: fail, onFatal: fail }
-    const sizes = { ...settingsOf(tuning, false), ...(scrub === null ? {} : { scrub }) }
+    const sizes = { ...settingsOf(tuning, this.acceptsDataLoss), ...(scrub === null ? {} : { scrub }) }
     if (this.isAlone) {
       life.engine = await Engine.open(io, sizes, hooks)
       life.broker = new Broker({ ...forBroker, storage: life.engine })

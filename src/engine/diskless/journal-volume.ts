@@ -1,0 +1,153 @@
+/**
+ * The volume of `--journal-store`, as this node sees it: whether its journal should be there now, and the deletion of journals that were taken
+ * in. Whenever the volume cannot be used, the journal is in the object store, which is slower and as safe.
+ */
+import { crc32c } from '../../base/crc32c.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
+import type { MountedVolume, Volume } from '../../io/volume.ts'
+import { isSeal, keyOfCondemned, parseJournalKey } from '../../objects/keys.ts'
+import { type DisklessParts, whenStored } from './parts.ts'
+
+/** A put that takes longer counts as failed. */
+const silentMs = 3000
+/** After a failure. Each return to the volume costs producers a pause. */
+const restMs = 30_000
+/** A volume that is nearly full is not to pass for a sound one. */
+const trialBytes = 1 << 20
+
+export class JournalVolume {
+  /** Why the journal cannot be on the volume; null while it can. */
+  problem: string | null = null
+  readonly #parts: DisklessParts
+  readonly #volume: Volume
+  readonly #onChange: () => void
+  #mounted: MountedVolume | null = null
+  #hasSeenId = false
+  #trialMs = 0
+  /** The journals that were not taken in when the latest sweep began; null before the first. */
+  #spared: readonly number[] | null = null
+
+  constructor(parts: DisklessParts, volume: Volume, onChange: () => void) {
+    this.#parts = parts
+    this.#volume = volume
+    this.#onChange = onChange
+  }
+
+  /** Null unless it takes puts. */
+  get usable(): MountedVolume | null {
+    return this.problem === null ? this.#mounted : null
+  }
+
+  /** Null unless that volume is here. */
+  storeOf(id: string): ObjectStore | null {
+    return this.#mounted?.id === id ? this.#mounted.store : null
+  }
+
+  /** The metadata has this node's registration. */
+  async look(): Promise<void> {
+    try {
+      await this.#open()
+      await this.#tryAgain()
+    } catch (error) {
+      if (!isStoreError(error)) throw error
+      this.#failed(error.message, restMs)
+    }
+  }
+
+  /** A folder without an id is a new volume only if no volume is missed: else it may be a mount point with nothing mounted. */
+  async #open(): Promise<void> {
+    const { node, life, random, report } = this.#parts
+    const isMissed = [...node().metadata.journals.records.values()].some(one => one.state === 'closed' && one.store)
+    const newId = isMissed || this.#hasSeenId ? null : Buffer.from(random.bytes(16)).toString('hex')
+    const found = await life.within(() => this.#volume.open(newId))
+    if (found?.id !== this.#mounted?.id) {
+      this.#mounted = found && { id: found.id, store: this.#watched(found.store) }
+      this.#spared = null
+      const kind = found?.id === newId ? 'new volume' : 'volume'
+      if (found !== null) report({ event: 'archive', what: `${this.#volume.path} is the ${kind} ${found.id}` })
+      this.#onChange()
+    }
+    if (found === null) this.#failed('it has no volume id, so it is taken for a volume that is not mounted', 0)
+    else this.#hasSeenId = true
+  }
+
+  async #tryAgain(): Promise<void> {
+    const { clock, nodeId, report } = this.#parts
+    const store = this.#mounted?.store
+    if (this.problem === null || store === undefined || clock.monotonicMs() < this.#trialMs) return
+    const [key, bytes] = [`check/${nodeId}`, Buffer.alloc(trialBytes)]
+    await store.put(key, ropeOf(bytes), crc32c(bytes), true)
+    await store.remove([key])
+    if (clock.monotonicMs() < this.#trialMs) return
+    this.problem = null
+    report({ event: 'archive', what: `the journal store ${this.#volume.path} works again` })
+    this.#onChange()
+  }
+
+  #failed(why: string, forMs: number): void {
+    const { clock, report } = this.#parts
+    this.#trialMs = clock.monotonicMs() + forMs
+    if (this.problem !== null) return
+    this.problem = `the journal store ${this.#volume.path} cannot be used, and the object store acknowledges records instead: ${why}`
+    report({ event: 'archive problem', what: this.problem })
+    this.#onChange()
+  }
+
+  #watched(store: ObjectStore): ObjectStore {
+    const { clock, life } = this.#parts
+    return {
+      put: async (...request) => {
+        const timer = clock.setTimer(silentMs, () => this.#failed(`a write takes more than ${silentMs} ms`, restMs))
+        try {
+          return await life.within(() => store.put(...request))
+        } catch (error) {
+          if (isStoreError(error)) this.#failed(error.message, restMs)
+          throw error
+        } finally {
+          timer.cancel()
+        }
+      },
+      get: (...request) => life.within(() => store.get(...request)),
+      list: (...request) => life.within(() => store.list(...request)),
+      remove: keys => life.within(() => store.remove(keys)),
+      close: () => Promise.resolve(),
+    }
+  }
+
+  /** Deletes all but the seals of journals that no takeover needs. The controller cannot do that: it may not see this volume. */
+  async sweep(): Promise<void> {
+    const { node, clusterId } = this.#parts
+    const store = this.#mounted?.store
+    if (store === undefined || this.#spared?.some(id => this.#isOver(id)) === false) {
+      this.#spared &&= this.#needed()
+      return
+    }
+    const spared = this.#needed()
+    try {
+      for await (const { entries } of pagesOf(store, keyOfCondemned(clusterId, 'j/'))) {
+        const { nextSegmentId } = node().metadata
+        const garbage = entries.filter(entry => {
+          const id = parseJournalKey(entry.key)?.journal
+          // A journal with a later id has begun in a part of the metadata that this node does not have yet.
+          return id !== undefined && id < nextSegmentId && this.#isOver(id) && !isSeal(entry)
+        })
+        if (garbage.length === 0) continue
+        await whenStored(this.#parts)
+        await store.remove(garbage.map(({ key }) => key))
+      }
+      this.#spared = spared
+    } catch (error) {
+      // The next look tries again.
+      if (!isStoreError(error)) throw error
+    }
+  }
+
+  #needed(): number[] {
+    return [...this.#parts.node().metadata.journals.records.keys()].filter(id => !this.#isOver(id))
+  }
+
+  #isOver(journal: number): boolean {
+    return (this.#parts.node().metadata.journals.records.get(journal)?.state ?? 'taken in') === 'taken in'
+  }
+}

@@ -1,0 +1,45 @@
+/** Volumes for `--journal-store`, and the folder of a machine at which one is mounted. */
+import { TidelogError } from '../../base/errors.ts'
+import type { Prng } from '../../base/prng.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import type { Volume } from '../../io/volume.ts'
+import { SimulatedBucket } from './object-store.ts'
+
+/** A put is four round trips to a network file system and a sync: 2.5 ms on average, and at times twenty times as long. */
+const halfPutMs = [0.5, 2] as const
+
+export class SimulatedVolume extends SimulatedBucket {
+  /** Null for an empty one, and for a mount point with nothing mounted. */
+  id: string | null = null
+
+  constructor(clock: Clock, prng: Prng) {
+    super(clock, prng)
+    this.latencyMs = halfPutMs
+  }
+}
+
+/** `mounted` may change while the process runs. */
+export function mountPoint(mounted: () => SimulatedVolume | null, isAlive: () => boolean): Volume {
+  const storeOf = (volume: SimulatedVolume): ObjectStore => {
+    const store = volume.connect(isAlive)
+    const ifThere = <T>(request: () => Promise<T>) =>
+      mounted() === volume ? request() : Promise.reject(new TidelogError('STORE_UNFIT', 'the folder is gone'))
+    return {
+      ...store,
+      put: (...request) => ifThere(() => store.put(...request)),
+      get: (...request) => ifThere(() => store.get(...request)),
+      list: (...request) => ifThere(() => store.list(...request)),
+      remove: keys => ifThere(() => store.remove(keys)),
+    }
+  }
+  return {
+    path: '/volume',
+    open: async newId => {
+      const volume = mounted()
+      if (volume === null) return null
+      volume.id ??= newId
+      return volume.id === null ? null : { id: volume.id, store: storeOf(volume) }
+    },
+  }
+}
