@@ -15,6 +15,7 @@ interface Flags {
   readonly against?: string
   readonly kafka?: true
   readonly cluster?: true
+  readonly stateless?: true
   readonly out?: string
   readonly readme?: true
   readonly within?: number
@@ -22,6 +23,9 @@ interface Flags {
   readonly client: readonly string[]
   readonly rebalances: number
 }
+
+/** The other folders have programs with checks of their own, and no client for the scenarios. */
+const clientLanguages = ['javascript', 'c', 'go', 'java', 'python']
 
 const say = (line: string) => process.stderr.write(`${line}\n`)
 
@@ -38,6 +42,7 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     .option('--against <host:port>', 'a broker that runs already; nothing is restarted')
     .option('--kafka', 'against Apache Kafka, started from its artifacts')
     .option('--cluster', 'against three nodes of tidelog, of which one is restarted now and then')
+    .option('--stateless', 'against three stateless nodes, which lose their directories; one client of each language')
     .option('--out <file>', 'write the table there, too')
     .option('--readme', 'write the table into docs/clients.md')
     .option(
@@ -53,15 +58,14 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
   const strange = command.args.filter(name => !known.includes(name))
   if (strange.length > 0)
     command.error(`error: there is no language ${strange.join(', ')}; there are ${known.join(', ')}`)
-  return {
-    folders: command.args.length > 0 ? command.args : known.filter(name => !isOnlyByName(name)),
-    flags: command.opts<Flags>(),
-  }
+  const flags = command.opts<Flags>()
+  const usual = flags.stateless ? clientLanguages : known.filter(name => !isOnlyByName(name))
+  return { folders: command.args.length > 0 ? command.args : usual, flags }
 }
 
-async function startBroker({ against, kafka, cluster }: Flags): Promise<Broker> {
+async function startBroker({ against, kafka, cluster, stateless }: Flags): Promise<Broker> {
   if (against !== undefined) return runningBroker(against)
-  if (cluster) return await startTidelogCluster()
+  if (cluster || stateless) return await startTidelogCluster({ isStateless: stateless === true })
   return kafka ? await startKafka() : await startTidelog()
 }
 
@@ -72,11 +76,12 @@ async function main(): Promise<number> {
   const results = await runBatches({
     broker,
     another:
-      flags.against === undefined && flags.kafka === undefined && flags.cluster === undefined ? startTidelog : null,
+      flags.against === undefined && flags.kafka === undefined && flags.cluster === undefined ? () => startBroker(flags) : null,
     names: folders,
     withinMs: flags.within === undefined ? null : flags.within * 60_000,
     only: flags.only,
     clients: flags.client,
+    isOnePerLanguage: flags.stateless === true,
     rebalances: flags.rebalances,
     say,
   })

@@ -2,6 +2,7 @@
  * The broker that a run is against: a fresh tidelog, Apache Kafka started from its artifacts, or one that runs already.
  */
 import { rmSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { version } from '../../src/cli/terminal/version.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
@@ -76,23 +77,33 @@ export async function startTidelog(): Promise<Broker> {
   }
 }
 
-/** Three nodes, of which clients are told one. A restart ends that one, while the others go on. */
-export async function startTidelogCluster(): Promise<Broker> {
+/** Scenarios wait for one acknowledgement after the other. */
+const statelessSet = { ...set, 'tidelog.store.ack.ms': 10 }
+
+/**
+ * Three nodes, of which clients are told one. A restart ends that one, while the others go on. A stateless node loses its data directory
+ * at a restart, and at every second one all three do.
+ */
+export async function startTidelogCluster({ isStateless = false } = {}): Promise<Broker> {
   const dir = await tempDir()
-  const cluster = await Machines.start({ dir: dir.path, set, canBeCut: false })
+  const own = isStateless ? { set: statelessSet, flags: ['--stateless', '--store', join(dir.path, 'store')] } : { set }
+  const cluster = await Machines.start({ dir: dir.path, canBeCut: false, ...own })
   const first = cluster.node(1)
   const { port } = first
   let told = 0
   let restarting = Promise.resolve()
+  let restarts = 0
   const restart = async () => {
-    await first.kill()
-    await first.start()
+    const nodes = isStateless && ++restarts % 2 === 0 ? cluster.nodes : [first]
+    await Promise.all(nodes.map(node => node.kill()))
+    if (isStateless) for (const { options } of nodes) await rm(options.dataDir, { recursive: true })
+    await Promise.all(nodes.map(node => node.start()))
     told = 0
   }
   return {
     kind: 'tidelog',
     isCluster: true,
-    title: `tidelog ${version()}, three nodes`,
+    title: `tidelog ${version()}, three ${isStateless ? 'stateless ' : ''}nodes`,
     host: '127.0.0.1',
     port,
     dataDir: null,

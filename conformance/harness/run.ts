@@ -29,6 +29,8 @@ export interface RunOptions {
   readonly only: readonly string[]
   /** Only these clients, by name; all when empty. */
   readonly clients: readonly string[]
+  /** Where none is named, only the first client of each language. */
+  readonly isOnePerLanguage?: boolean
   /** Null: as long as it takes. */
   readonly withinMs: number | null
   /** performance.now() after which what is not done is left out. */
@@ -59,7 +61,7 @@ const isWanted = ({ only }: RunOptions, name: string) => only.length === 0 || on
 
 /** Those that are asked for by name, else all that the time is for. */
 export function agentsOf(
-  { clients, withinMs }: Pick<RunOptions, 'clients' | 'withinMs'>,
+  { clients, withinMs, isOnePerLanguage }: Pick<RunOptions, 'clients' | 'withinMs' | 'isOnePerLanguage'>,
   { language, folders }: Prepared,
 ): AgentProgram[] {
   return language
@@ -67,6 +69,7 @@ export function agentsOf(
     .filter(({ client, isUnhurried }) =>
       clients.length > 0 ? clients.includes(client) : withinMs === null || isUnhurried !== true,
     )
+    .filter((_, i) => i === 0 || clients.length > 0 || isOnePerLanguage !== true)
 }
 
 /** Starts each client once. One that cannot be started has a row that says so. */
