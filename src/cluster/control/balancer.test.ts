@@ -113,6 +113,19 @@ describe('the balancer', () => {
     }
   })
 
+  it('gives a new node its share of the open replicas of each topic', () => {
+    const world = new World(3, 24)
+    // Like the topic of group offsets: newer, with many partitions, and nearly idle.
+    world.cluster.createTopic(2, 50)
+    world.rates.fill(0.2 * mb)
+    world.run(10_000)
+    world.cluster.start(4)
+    world.run(2000, 100)
+    const open = world.partitions.map(partition => world.cluster.last(partition))
+    const { length } = open.filter(({ replicas }) => replicas.some(({ nodeId }) => nodeId === 4))
+    assert.ok(length >= 16 && length <= 20, `${length} of 24`)
+  })
+
   it('moves nothing in an hour of steady skewed load, after the first minute', () => {
     const world = new World(4, 100)
     world.run(10_000)

@@ -304,22 +304,26 @@ function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, 
       replicas: segment.replicas.map(({ nodeId }) => nodeId),
       bytes: known.get(key) ?? rest.get(segment.writer) ?? 0,
       isMovable: isFree(record, view) && !balancer.moved.writer.has(key),
-      position: (partition.index + 0.5) / topic.partitions.length,
+      position: positionOf(partition, topic),
     })
   }
-  // Among equals, a node gets its share of every topic, and not all of the first.
   return found.sort((a, b) => a.position - b.position)
 }
+
+/** In this order a node gets its share of every topic, and not all of one. */
+const positionOf = ({ index }: PartitionId, topic: Topic) => (index + 0.5) / topic.partitions.length
 
 const isFree = (record: Partition, { isBusy }: BalanceView) => record.assignment.length === 0 && !isBusy(record)
 
 function queueReplicas(balancer: Balancer, round: Round, view: BalanceView): void {
   balancer.due = null
   if (!isUneven(storersOf(balancer, round).map(nodeId => loadOf(round.loads, nodeId).copies))) return
+  const found: (Queued & { readonly position: number })[] = []
   for (const { topic, partition, segment } of openSegments(round)) {
     if (view.takesTurns(topic) || balancer.moved.replicas.has(partitionKey(partition))) continue
-    balancer.queue.push({ partition, from: segment.writer, to: segment.writer })
+    found.push({ partition, from: segment.writer, to: segment.writer, position: positionOf(partition, topic) })
   }
+  balancer.queue = found.sort((a, b) => b.position - a.position)
 }
 
 function startQueued(balancer: Balancer, round: Round, view: BalanceView, { partition, from, to }: Queued): void {
