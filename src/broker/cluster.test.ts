@@ -34,6 +34,13 @@ function fetch({ ask }: TestNode, more: object = {}, place: object = {}, version
 
 const addressOf = (nodeId: number) => ({ nodeId, host: `node-${nodeId}.example`, port: 19090 + nodeId, rack: null })
 
+test('a broker names itself as the controller during an election, as kafkajs gives up on -1', async t => {
+  const node = (await withTopic()).node(2)
+  const quorum = node.storage.quorum()
+  t.mock.method(node.storage, 'quorum', () => ({ ...quorum, leaderId: -1 }))
+  assert.equal((await metadata(node)).controllerId, 2)
+})
+
 test('every node tells of the same nodes, controller, leaders and replicas', async () => {
   const all = await withTopic()
   all.cluster.down(2)

@@ -58,10 +58,14 @@ function clusterPart(request: MetadataRequest, context: RequestContext) {
   const operations = request.includeClusterAuthorizedOperations
     ? clusterOperations(access, context.principal)
     : operationsNotAsked
+  const brokers = nodesSeenBy(context)
+  const controllerId = controllerSeenBy(context)
+  // Kafka names a live broker during an election too, and kafkajs does not retry without one. Every node accepts the controller's requests.
+  const standIn = brokers.find(({ nodeId }) => nodeId === storage.nodeId) ?? brokers[0]
   return {
-    brokers: nodesSeenBy(context),
+    brokers,
     clusterId: storage.clusterId,
-    controllerId: controllerSeenBy(context),
+    controllerId: controllerId === -1 ? (standIn?.nodeId ?? -1) : controllerId,
     clusterAuthorizedOperations: operations,
   }
 }
