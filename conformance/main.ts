@@ -76,7 +76,9 @@ async function main(): Promise<number> {
   const results = await runBatches({
     broker,
     another:
-      flags.against === undefined && flags.kafka === undefined && flags.cluster === undefined ? () => startBroker(flags) : null,
+      flags.against === undefined && flags.kafka === undefined && flags.cluster === undefined
+        ? () => startBroker(flags)
+        : null,
     names: folders,
     withinMs: flags.within === undefined ? null : flags.within * 60_000,
     only: flags.only,

@@ -1,6 +1,6 @@
 /** What tests with kafkajs have to know of it. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Consumer, ConsumerRunConfig } from 'kafkajs'
+import type { Consumer, ConsumerRunConfig, Producer, ProducerRecord, RecordMetadata } from 'kafkajs'
 
 /** One that does not fetch any more has nothing to wait for. */
 const fetchMsMax = 5_000
@@ -40,4 +40,19 @@ export async function runOn(consumer: Consumer, over: AbortSignal, config: Consu
 export function lostCoordinator(error: unknown): boolean {
   const { name, cause } = error as Error
   return name === 'KafkaJSGroupCoordinatorNotFound' || (cause instanceof Error && lostCoordinator(cause))
+}
+
+/**
+ * Sends the messages of one partition after those of the other. When one `send()` of kafkajs 2.2.4 goes to several brokers, and a partition
+ * moves to one that has already responded, its retry leaves out that partition and reports success. That is so with any Kafka cluster.
+ */
+export async function sendByPartition(
+  sender: Pick<Producer, 'send'>,
+  record: ProducerRecord,
+): Promise<RecordMetadata[]> {
+  const responses: RecordMetadata[] = []
+  for (const messages of Map.groupBy(record.messages, ({ partition }) => partition).values()) {
+    responses.push(...(await sender.send({ ...record, messages })))
+  }
+  return responses
 }
