@@ -158,7 +158,7 @@ async function badWeather(run: NodesRun): Promise<void> {
 }
 
 /** All disks are lost at some moment, perhaps during another fault, and node 1 is restored from the store. */
-async function loseAllDisks(run: NodesRun): Promise<void> {
+export async function loseAllDisks(run: NodesRun): Promise<void> {
   const { prng } = run
   const bucket = bucketOf(run)
   if (prng.chance(0.4)) {
