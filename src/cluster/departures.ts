@@ -12,7 +12,7 @@ import { withArrival } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
-import { dependsOn, holdingsOf, type SoleRange, soleRanges } from './holdings.ts'
+import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
 import { noDisk, recoverPartition } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
@@ -49,8 +49,7 @@ export function whyNotState(metadata: Metadata, { nodeId, state, acceptsDataLoss
       if (node.isUp) return refused('INVALID', `node ${nodeId} is up: drain it, or stop it first`)
       return acceptsDataLoss === true ? null : whyNotExpendable(metadata, nodeId)
     case 'removed': {
-      const { open, pending } = holdingsOf(metadata, nodeId)
-      const needed = open.length + pending.length
+      const needed = neededCount(holdingsOf(metadata, nodeId))
       if (needed > 0)
         return refused(
           'INVALID',
@@ -138,7 +137,8 @@ function withoutOpenSegment(
   return recovered.ok ? recovered.partition : partition
 }
 
-function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
+/** Takes a drained node's remaining replicas out of the records: they are surplus, deleted, or of segments in the object store. */
+export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
   const isNamed = ({ replicas }: Segment) => replicas.some(replica => replica.nodeId === nodeId)
   const without = (segment: Segment): Segment => ({
     ...segment,
@@ -152,6 +152,10 @@ function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
     const first = chain.findIndex(({ state, replicas }) => state !== 'deleting' || replicas.length > 0)
     return withArrival({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
   })
+}
+
+function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
+  dropReplicas(metadata, nodeId)
   retireDisk(metadata, node)
   metadata.nodes.delete(nodeId)
   metadata.removedNodes.set(nodeId, node.incarnation)

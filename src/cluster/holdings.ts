@@ -5,6 +5,7 @@ import {
   fenceQuorumOf,
   isArchived,
   isGivenUp,
+  isInJournal,
   isStored,
   type Partition,
   type PartitionId,
@@ -32,10 +33,15 @@ export interface Holdings {
   /** Open segments that it writes or has a replica of. */
   readonly open: readonly { readonly topic: string; readonly partition: PartitionId; readonly segment: Segment }[]
   readonly pending: readonly Pending[]
+  /** Sealed segments of topics with `tidelog.flush=store` whose records are only in the node's journal. */
+  readonly inJournal: number
   readonly bytesToCopy: number
   /** Of its segments that the object store has whole. */
   readonly bytesInStore: number
 }
+
+/** The segments that keep a node from being removed. */
+export const neededCount = ({ open, pending, inJournal }: Holdings): number => open.length + pending.length + inJournal
 
 const exists = (nodes: Nodes, { nodeId, diskId }: Replica) => nodes.get(nodeId)?.diskId === diskId
 
@@ -50,7 +56,7 @@ export function otherHolders(nodes: Nodes, { replicas, complete }: Segment, with
 export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holdings {
   const open: Holdings['open'][number][] = []
   const pending: Pending[] = []
-  let [writes, bytesToCopy, bytesInStore] = [0, 0, 0]
+  let [writes, inJournal, bytesToCopy, bytesInStore] = [0, 0, 0, 0]
   for (const { id: topicId, name: topic, isDeleting, partitions } of topics.values()) {
     for (const [index, { chain, config }] of isDeleting ? [] : partitions.entries()) {
       const partition = { topicId, index }
@@ -59,7 +65,7 @@ export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holding
         if (segment.end === null) {
           if (segment.writer === nodeId) writes++
           if (segment.writer === nodeId || own !== undefined) open.push({ topic, partition, segment })
-        }
+        } else if (segment.writer === nodeId && isInJournal(segment)) inJournal++
         if (segment.state !== 'sealed' || own === undefined || !exists(nodes, own)) continue
         if (isArchived(segment) || isStored(segment)) {
           bytesInStore += segment.bytes
@@ -72,7 +78,7 @@ export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holding
       }
     }
   }
-  return { writes, open, pending, bytesToCopy, bytesInStore }
+  return { writes, open, pending, inJournal, bytesToCopy, bytesInStore }
 }
 
 /** Offsets that may exist on one node only. `end` is null for an open segment. */

@@ -1,7 +1,9 @@
 /** The commands that change the records of nodes, and the feature level, which depends on them. */
 import type { NodeId, TopicId } from '../base/ids.ts'
-import { isReplica, type Partition } from '../chain/segment.ts'
+import { isReplica, isStored, type Partition, type Segment } from '../chain/segment.ts'
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
+import { dropReplicas } from './departures.ts'
+import { holdingsOf, neededCount } from './holdings.ts'
 import { noDisk } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
@@ -29,8 +31,12 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
     )
   }
   const role = command.do === 'registerWithRole' ? command.role : 'both'
-  const misfit = role === 'broker' && known?.role !== 'broker' ? whyNotBroker(metadata, command) : null
-  if (misfit !== null) return misfit
+  if (role === 'broker' && known?.role !== 'broker') {
+    const isDrained = known?.state === 'draining' && neededCount(holdingsOf(metadata, nodeId)) === 0
+    const misfit = whyNotBroker(metadata, command, isDrained)
+    if (misfit !== null) return misfit
+    if (isDrained) dropReplicas(metadata, nodeId)
+  }
   metadata.removedNodes.delete(nodeId)
   metadata.departedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, {
@@ -52,14 +58,14 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
 }
 
 /** A broker holds nothing that counts: its disk may be wiped at any time. */
-function whyNotBroker({ topics }: Metadata, node: Registration): Refused | null {
+function whyNotBroker({ topics }: Metadata, node: Registration, isDrained: boolean): Refused | null {
   const { nodeId } = node
+  const counts = (segment: Segment) => segment.state !== 'deleting' && !isStored(segment) && isReplica(segment, node)
   const isNeeded = ({ chain, assignment, movedFrom }: Partition) =>
-    [...assignment, ...movedFrom].includes(nodeId) ||
-    chain.some(segment => segment.state !== 'deleting' && isReplica(segment, node))
+    [...assignment, ...movedFrom].includes(nodeId) || (!isDrained && chain.some(counts))
   const topic = [...topics.values()].find(({ isDeleting, partitions }) => !isDeleting && partitions.some(isNeeded))
   if (topic === undefined) return null
-  const advice = `start it with its former roles, and drain it first (tidelog cluster drain ${nodeId})`
+  const advice = `start it with its former roles, and drain it first (tidelog cluster drain ${nodeId} --wait)`
   return refused(
     'INVALID',
     `node ${nodeId} has replicas of topic ${topic.name}, so it needs the storage role; ${advice}`,

@@ -9,6 +9,7 @@ import { type ChainOrder, type Controller, control, createController } from '../
 import { isLive } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nextQuorumStep } from '../cluster/control/voters.ts'
+import { holdingsOf, neededCount } from '../cluster/holdings.ts'
 import type { MembershipChange } from '../raft/membership.ts'
 import type { Leases } from './leases.ts'
 import type { Proposals } from './proposals.ts'
@@ -21,6 +22,8 @@ const changePauseMs = 50
 const transferPauseMs = 2000
 /** By itself and with nothing to do, a node looks for work so seldom. */
 const quietControlMs = 10_000
+/** A look at a drain goes through all segments. */
+const drainLookMs = 1000
 
 export interface ControlPorts {
   readonly isLeaving: (nodeId: NodeId) => boolean
@@ -44,6 +47,7 @@ export class ControlLoop {
   #transfers = 0
   /** Since when this leader has had no contact with a member. */
   readonly #downSinceMs = new Map<NodeId, number>()
+  readonly #drains = new Map<NodeId, { readonly atMs: number; readonly isDrained: boolean }>()
 
   constructor(
     node: NodeView,
@@ -94,9 +98,18 @@ export class ControlLoop {
       leader: peer.nodeId,
       isLive: nodeId => !down.has(nodeId),
       isAbsent: nodeId => nowMs - (down.get(nodeId) ?? nowMs) >= settings.controller.voterAbsenceMs,
+      isDrained: nodeId => this.#isDrained(nodeId, nowMs),
     })
     if (step.do === 'change') this.#change(step.choices)
     else this.#transfer(step.successors, nowMs)
+  }
+
+  #isDrained(nodeId: NodeId, nowMs: number): boolean {
+    const known = this.#drains.get(nodeId)
+    if (known !== undefined && nowMs - known.atMs < drainLookMs) return known.isDrained
+    const isDrained = neededCount(holdingsOf(this.#node.metadata, nodeId)) === 0
+    this.#drains.set(nodeId, { atMs: nowMs, isDrained })
+    return isDrained
   }
 
   /** The session that a new leader grants to every node is no sign of life. */

@@ -6,12 +6,13 @@ import { changed, type Membership, majorityOf } from '../../raft/membership.ts'
 import { disk, node, TestCluster } from '../cluster.test-kit.ts'
 import { elastic } from '../commands.ts'
 import type { Node } from '../metadata.ts'
-import { isSeated, mustKeepSeat, nextQuorumStep, votersInTheWay } from './voters.ts'
+import { isSeated, nextQuorumStep, votersInTheWay } from './voters.ts'
 
 /** Node 1 founds it and leads. Every step succeeds at once. */
 class Quorum {
   readonly cluster = new TestCluster()
   readonly absent = new Set<number>()
+  readonly drained = new Set<number>()
   membership: Membership = [{ nodeId: node(1), diskId: disk(0xd1), role: 'voter' }]
   leader = node(1)
 
@@ -38,9 +39,17 @@ class Quorum {
     const { metadata, dead } = this.cluster
     const isAbsent = (nodeId: NodeId) => this.absent.has(nodeId)
     const isLive = (nodeId: NodeId) => !dead.has(nodeId) && !isAbsent(nodeId)
+    const isDrained = (nodeId: NodeId) => this.drained.has(nodeId)
     const steps: string[] = []
     while (steps.length < stepsMax) {
-      const step = nextQuorumStep({ metadata, membership: this.membership, leader: this.leader, isLive, isAbsent })
+      const step = nextQuorumStep({
+        metadata,
+        membership: this.membership,
+        leader: this.leader,
+        isLive,
+        isAbsent,
+        isDrained,
+      })
       if (step.do === 'transfer') {
         this.leader = step.successors[0] as NodeId
         steps.push(`transfer ${this.leader}`)
@@ -133,13 +142,25 @@ describe('the voters', () => {
     const quorum = settled(6)
     const sizes = [1, 2, 3, 4, 5].map(nodeId => {
       quorum.set(nodeId, { state: 'draining' })
+      quorum.drained.add(nodeId)
       quorum.settle()
-      assert.ok(!mustKeepSeat(quorum.cluster.metadata, quorum.membership, quorum.leader, node(nodeId)))
+      assert.ok(!quorum.voters.includes(nodeId))
       quorum.remove(nodeId)
       quorum.settle()
       return `${quorum.voters.length} of ${quorum.membership.length}`
     })
     assert.deepEqual(sizes, ['5 of 5', '3 of 4', '3 of 3', '1 of 2', '1 of 1'])
+  })
+
+  it('stay three while one of three nodes drains, until no segment needs it', () => {
+    const quorum = settled(3)
+    quorum.set(3, { state: 'draining' })
+    assert.deepEqual(quorum.settle(), [])
+    quorum.drained.add(3)
+    assert.deepEqual(quorum.settle(), ['demote 3', 'demote 2'])
+    assert.ok([1, 2, 3].every(nodeId => isSeated(quorum.cluster.metadata, quorum.membership, node(nodeId))))
+    quorum.set(3, { state: 'active' })
+    assert.deepEqual(quorum.settle(), ['promote 2', 'promote 3'])
   })
 
   it('settle as three or five live nodes after any events', () => {

@@ -8,14 +8,7 @@
  * So the changes come to an end, and a new controller continues from whatever it finds.
  */
 import type { NodeId } from '../../base/ids.ts'
-import {
-  isVoter,
-  type Membership,
-  type MembershipChange,
-  majorityOf,
-  type Seat,
-  seatOf,
-} from '../../raft/membership.ts'
+import { type Membership, type MembershipChange, majorityOf, type Seat, seatOf } from '../../raft/membership.ts'
 import { elastic } from '../commands.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
 import { noDisk } from '../losses.ts'
@@ -31,6 +24,8 @@ export interface QuorumView {
   readonly isLive: (nodeId: NodeId) => boolean
   /** It has been down for so long that it is not waited for. */
   readonly isAbsent: (nodeId: NodeId) => boolean
+  /** No segment needs this draining node any more. Expensive. */
+  readonly isDrained: (nodeId: NodeId) => boolean
 }
 
 export type QuorumStep =
@@ -91,7 +86,10 @@ function chooseVoters(view: QuorumView): QuorumStep {
   const voters = candidates.filter(({ role }) => role === 'voter')
   const present = [...metadata.nodes].filter(([, { diskId }]) => diskId !== noDisk)
   const able = present.filter(([nodeId, node]) => isPreferred(node) && !isAbsent(nodeId))
-  const wanted = votersWanted(present.length, able.length)
+  // A node is removed only after it has lost its vote. Where too few others stay, it keeps the vote until it is drained.
+  const areTooFew = present.filter(([, node]) => mayVote(node)).length < 3
+  const counted = areTooFew ? present.filter(([nodeId, node]) => mayVote(node) || !view.isDrained(nodeId)) : present
+  const wanted = votersWanted(counted.length, able.length)
   if (voters.length > wanted) return demoteOne(view, voters)
   // A draining node may stay a voter for lack of others, but its removal must not wait for an election.
   const successors = mayVote(metadata.nodes.get(view.leader)) ? [] : successorsOf(view)
@@ -160,7 +158,7 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
   if (seat?.role !== 'learner') return seat !== null
   if (metadata.featureLevel < elastic) return false
   const voters = membership.filter(one => one.role === 'voter' && !isGone(metadata, one))
-  const up = [...metadata.nodes.values()].filter(({ isUp }) => isUp)
+  const up = [...metadata.nodes.values()].filter(node => node.isUp && mayVote(node))
   return voters.length >= votersWanted(up.length, up.filter(isPreferred).length)
 }
 
@@ -169,18 +167,4 @@ export function votersInTheWay(metadata: Records, membership: Membership): NodeI
   const voters = membership.filter(({ role }) => role === 'voter')
   const gone = voters.filter(seat => isGone(metadata, seat))
   return voters.length - gone.length > majorityOf(membership) ? [] : gone.map(({ nodeId }) => nodeId)
-}
-
-/** Whether the quorum would have no leader, or no majority, if this node stopped now. A drain ends that within moments. */
-export function mustKeepSeat(
-  metadata: Records,
-  membership: Membership,
-  leader: NodeId | null,
-  nodeId: NodeId,
-): boolean {
-  const node = metadata.nodes.get(nodeId)
-  if (node === undefined || !isVoter(membership, { nodeId, diskId: node.diskId })) return false
-  const isOtherUp = (seat: Seat) => seat.nodeId !== nodeId && metadata.nodes.get(seat.nodeId)?.isUp === true
-  const others = membership.filter(seat => seat.role === 'voter' && !isGone(metadata, seat) && isOtherUp(seat))
-  return nodeId === leader || others.length < majorityOf(membership)
 }

@@ -7,7 +7,7 @@ import { namesText } from './cluster-findings.ts'
 /** Something that keeps a drain from going on, or slows it. */
 export interface Obstacle {
   /** For programs; never changes its meaning. */
-  readonly code: 'TOO_FEW_NODES' | 'NO_TARGET' | 'NO_SOURCE' | 'THROTTLED' | 'NO_LEADER' | 'VOTING'
+  readonly code: 'TOO_FEW_NODES' | 'NO_TARGET' | 'NO_SOURCE' | 'THROTTLED' | 'NO_LEADER' | 'JOURNAL' | 'VOTING'
   readonly message: string
   readonly topics: readonly string[]
 }

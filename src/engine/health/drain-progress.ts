@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { fenceQuorumOf, isStored, type Replica } from '../../chain/segment.ts'
 import { replicaThrottle } from '../../cluster/broker-configs.ts'
 import { mayStore } from '../../cluster/eligibility.ts'
-import { type Holdings, holdingsOf, type Pending } from '../../cluster/holdings.ts'
+import { type Holdings, holdingsOf, neededCount, type Pending } from '../../cluster/holdings.ts'
 import type { Node } from '../../node/node.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import type { Drain, Obstacle } from '../api/departures.ts'
@@ -14,7 +14,8 @@ type Cause = readonly [Obstacle['code'], message: string]
 
 /** Goes through all segments. */
 export function drainOf(node: Observer, nodeId: NodeId, state: Drain['state']): Drain {
-  const { writes, open, pending, bytesToCopy, bytesInStore } = holdingsOf(node.metadata, nodeId)
+  const holdings = holdingsOf(node.metadata, nodeId)
+  const { writes, open, pending, inJournal, bytesToCopy, bytesInStore } = holdings
   const found = new Map<string, { readonly code: Obstacle['code']; readonly topics: Set<string> }>()
   const note = (cause: Cause | null, topic?: string) => {
     if (cause === null) return
@@ -26,6 +27,7 @@ export function drainOf(node: Observer, nodeId: NodeId, state: Drain['state']): 
   const staying = [...node.metadata.nodes].filter(([, one]) => mayStore(one)).map(([id]) => id)
   for (const one of open) note(whyNotRolled(node, one, staying), one.topic)
   for (const one of pending) note(whyNotCopied(node, one, nodeId, staying), one.topic)
+  if (inJournal > 0) note(['JOURNAL', 'segments in its journal wait for their upload to the object store'])
   // A removed node stops at once, which could leave the quorum without a majority.
   const votes = isUp(node, nodeId) && node.raft.membership.some(seat => seat.nodeId === nodeId && seat.role === 'voter')
   if (votes) note(['VOTING', 'it still votes in the metadata quorum'])
@@ -38,7 +40,7 @@ export function drainOf(node: Observer, nodeId: NodeId, state: Drain['state']): 
     bytesToCopy,
     bytesInStore,
     obstacles: [...found].map(([message, { code, topics }]) => ({ code, message, topics: [...topics].sort() })),
-    isRemovable: open.length + pending.length === 0 && !votes,
+    isRemovable: neededCount(holdings) === 0 && !votes,
   }
 }
 

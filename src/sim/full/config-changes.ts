@@ -92,6 +92,18 @@ export async function throttleCopies(run: NodesRun): Promise<void> {
   await run.mustBeHealthy(nodeId)
 }
 
+/** No node receives a sealed segment of the topic until the returned function is called. */
+export async function pauseCopies(run: NodesRun, topic: string): Promise<() => Promise<void>> {
+  const setRate = (rate: number | null) =>
+    mustEnd(run, alterBroker(run, clusterWide, 'follower.replication.throttled.rate', rate))
+  await mustEnd(
+    run,
+    alter(run, { resourceType: 2, resourceName: topic }, 'follower.replication.throttled.replicas', '*'),
+  )
+  await setRate(0)
+  return () => setRate(null)
+}
+
 /** A reply has at least one batch, whatever the rate. */
 const overshootBytes = 1000
 

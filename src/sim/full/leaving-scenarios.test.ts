@@ -16,6 +16,10 @@ test('a drain copies each replica once', async () => {
   assert.equal(count('bytes copied'), count('bytes on draining nodes'))
 })
 
+test('three nodes shrink to one', async () => {
+  assert.equal((await countsOf('nodes-shrink-to-one', 1))('nodes removed'), 2)
+})
+
 test('nodes are drained and removed under all features', async () => {
   assert.ok((await countsOf('nodes-drain', 1))('nodes removed') > 0)
 })

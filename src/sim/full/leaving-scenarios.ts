@@ -3,11 +3,15 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { isArchived, isGivenUp, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { isArchived, isGivenUp, isInJournal, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { type DepartureRequest, type DepartureResult, drainText } from '../../engine/api/departures.ts'
+import { topicsFolder } from '../../log/paths.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
+import type { SimulatedBucket } from '../fakes/object-store.ts'
 import { startLimitMs } from './cluster.ts'
+import { pauseCopies } from './config-changes.ts'
+import { loseAllDisks, storedTuning } from './diskless-scenarios.ts'
 import { anyFault } from './faults.ts'
 import { Joiner } from './joiner.ts'
 import { fillDisk, takeDown } from './operator.ts'
@@ -144,7 +148,118 @@ const reboot: NodesScenario = {
   },
 }
 
-export const leavingScenarios: readonly NodesScenario[] = [drains, deaths, elastic, cost, reboot]
+const paused: NodesScenario = {
+  ...cost,
+  name: 'nodes-drain-paused',
+  title: 'a throttle pauses the copies of a drain; the node is not removed until it is lifted',
+  run: async run => {
+    await createHistory(run, 'single', 1)
+    const [nodeId = 1] = run.prng.pick(sealedSegments(run)).segment.complete ?? []
+    const resume = await pauseCopies(run, 'single')
+    await must(run, nodeId, 'drain')
+    await run.pass(3000)
+    const codes = drainOf(run, nodeId)?.obstacles.map(({ code }) => code)
+    await ask(run, nodeId, 'remove')
+    if (isRemoved(run, nodeId)) return mustHaveAllReplicas(run, nodeId)
+    if (codes?.join() !== 'THROTTLED') return run.broken('wrong drains', `the drain is held up by ${codes}`)
+    await resume()
+    await remove(run, nodeId)
+  },
+}
+
+const shrinking: NodesScenario = {
+  ...cost,
+  fiveShare: 0,
+  name: 'nodes-shrink-to-one',
+  title: 'two of three nodes are drained and removed, one after the other or at once',
+  run: async run => {
+    await createHistory(run, 'single', 1)
+    const [last = 1, ...leaving] = run.shuffledNodeIds()
+    if (run.prng.chance(0.5)) {
+      for (const nodeId of leaving) await must(run, nodeId, 'drain')
+      for (const nodeId of leaving) run.machine(nodeId).mayBeRefused = true
+      const removeBoth = () => {
+        for (const nodeId of leaving) run.spawn(() => send(run, nodeId, 'remove'))
+        return leaving.every(nodeId => isRemoved(run, nodeId))
+      }
+      await run.poll(removeBoth, 400, limitMs)
+      for (const nodeId of leaving) await remove(run, nodeId)
+    } else for (const nodeId of leaving) await retire(run, nodeId)
+    await run.mustBeHealthy(last)
+    const before = sealedSegments(run).length
+    await writeSegments(run, 'single')
+    if (!(await run.poll(() => sealedSegments(run).length === before + 3, 100, startLimitMs)) && !run.isBroken) {
+      run.broken('L2 writable again', `node ${last} does not write all partitions`)
+    }
+  },
+}
+
+const toBroker: NodesScenario = {
+  ...cost,
+  storeShare: 1,
+  name: 'nodes-drain-to-broker',
+  title: 'a node with replicas of uploaded segments is drained, restarted with --roles broker, and undrained',
+  run: async run => {
+    await createHistory(run, 'tiered', 3, [
+      ['remote.storage.enable', 'true'],
+      ['file.delete.delay.ms', '0'],
+    ])
+    const uploaded = () => sealedSegments(run).find(({ name, segment }) => /^tiered/.test(name) && isArchived(segment))
+    await run.poll(() => uploaded() !== undefined, 100, startLimitMs)
+    const [nodeId = 1] = uploaded()?.segment.complete ?? []
+    await drain(run, nodeId)
+    await run.poll(() => isDrained(run, nodeId), 50, limitMs)
+    await takeDown(run, nodeId)
+    const machine = run.machine(nodeId)
+    machine.role = 'broker'
+    run.start(nodeId)
+    await run.until(() => machine.life?.isServing === true, startLimitMs)
+    await must(run, nodeId, 'undrain')
+    mustHaveAllReplicas(run, nodeId)
+    const left = () => machine.files.walk(topicsFolder).filter(path => path.endsWith('.log'))
+    if (!(await run.poll(() => left().length === 0, 500, limitMs)) && !run.isBroken) {
+      run.broken('roles', `broker ${nodeId} still has ${left()}`)
+    }
+  },
+}
+
+const storedDrain: NodesScenario = {
+  storeShare: 1,
+  isUnhurried: true,
+  hasTransactions: true,
+  transactionTimeoutMs: 4000,
+  tuning: storedTuning,
+  name: 'nodes-drain-stored',
+  title:
+    'with stored topics a node joins and takes its share, and a founder leaves while uploads hang; all disks may be lost then',
+  run: async run => {
+    await createHistory(run, 'history', 3)
+    const added = await run.add()
+    if (!(await run.poll(() => (run.metadata?.loads.get(added)?.writers ?? 0) > 0, 100, 10_000))) {
+      return run.broken('no balance', `node ${added} writes no stored partition`)
+    }
+    const bucket = run.bucket as SimulatedBucket
+    const until = run.sleep(8000)
+    bucket.intercept = ({ kind, key }) => (kind === 'put' && key.includes('/p/') ? { until, isAfter: false } : null)
+    await writeSegments(run, 'history')
+    const waiting = sealedSegments(run).filter(({ segment }) => isInJournal(segment) && [2, 3].includes(segment.writer))
+    if (waiting.length > 0) run.count('drains that wait for a journal')
+    await retire(run, waiting[0]?.segment.writer ?? 2)
+    bucket.intercept = null
+    await run.mustTake(startLimitMs)
+    if (run.prng.chance(0.5) && !run.isBroken) await loseAllDisks(run)
+  },
+}
+
+export const leavingScenarios: readonly NodesScenario[] = [
+  ...[drains, deaths, elastic, cost, reboot],
+  ...[paused, shrinking, toBroker, storedDrain],
+]
+
+export async function retire(run: NodesRun, nodeId: number): Promise<void> {
+  await drain(run, nodeId)
+  await remove(run, nodeId)
+}
 
 /** Until there are sealed segments, also of a topic with one replica. */
 async function warmUp(run: NodesRun): Promise<void> {
@@ -232,6 +347,9 @@ async function remove(run: NodesRun, nodeId: number): Promise<void> {
     await run.until(() => isRemoved(run, nodeId), 400)
   }
   mustHaveAllReplicas(run, nodeId)
+  const inJournal = sealedSegments(run).find(({ segment }) => segment.writer === nodeId && isInJournal(segment))
+  if (inJournal !== undefined && !run.isBroken)
+    run.broken('a removal took a journal', `segment ${inJournal.segment.id} of ${inJournal.name} needs it`)
   await run.pass(200 * run.prng.float())
   run.takeAway(nodeId)
   run.count('nodes removed')
@@ -267,8 +385,13 @@ function mustHaveAllReplicas(run: NodesRun, nodeId: number): void {
 
 // ── sealed segments and their replicas
 
-async function createHistory(run: NodesRun, name: string, replicationFactor: number): Promise<void> {
-  const configs = new Map([['retention.ms', '-1']])
+async function createHistory(
+  run: NodesRun,
+  name: string,
+  replicationFactor: number,
+  more: readonly [string, string][] = [],
+): Promise<void> {
+  const configs = new Map([['retention.ms', '-1'], ...more])
   const spec = { name, partitions: run.nodeIds.length, replicationFactor, configs }
   await run.complete(run.prng.pick(run.engines).createTopic(spec), startLimitMs)
   for (let round = 0; round < 3; round++) await writeSegments(run, name)
@@ -312,6 +435,7 @@ function onNoOtherDisk(run: NodesRun, nodeId: number): Sealed[] {
   const disks = [...machines.values()].filter(one => one.nodeId !== nodeId).map(({ files }) => new DiskContents(files))
   return sealedSegments(run).filter(
     ({ partition, segment }) =>
+      !isStored(segment) &&
       !disks.some(disk => disk.has(partition, segment, segment.end as number)) &&
       (bucket === null || !isInStore(bucket, clusterId, partition, segment)),
   )

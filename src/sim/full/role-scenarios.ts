@@ -11,7 +11,7 @@ import type { NodesRun, NodesScenario } from './run.ts'
 const writableMsMax = 30_000
 
 /** Two brokers among five voters: the metadata quorum outlives the loss of both. */
-function drawRoles(prng: Prng): readonly NodeRole[] {
+export function drawRoles(prng: Prng): readonly NodeRole[] {
   return prng.pick<readonly NodeRole[]>([
     ['broker', 'broker', 'storage', 'storage', 'storage'],
     ['storage', 'storage', 'storage', 'broker', 'broker'],

@@ -15,8 +15,8 @@ export const leavingMutants = [
   },
   {
     name: 'a node is removed before the successors of its replicas are complete',
-    scenario: 'nodes-drain',
-    seedsMax: 20,
+    scenario: 'nodes-drain-paused',
+    seedsMax: 2,
     kinds: ['a removal took a last replica'],
     edits: [
       {
@@ -25,6 +25,13 @@ export const leavingMutants = [
         replace: 'if (holders.length >= config.replicas - 1) continue',
       },
     ],
+  },
+  {
+    name: 'a node is removed while records are only in its journal',
+    scenario: 'nodes-drain-stored',
+    seedsMax: 3,
+    kinds: ['a removal took a journal'],
+    edits: [{ file: 'src/cluster/holdings.ts', find: 'inJournal++', replace: 'inJournal += 0' }],
   },
   {
     name: 'a dead node takes a last replica along unasked',
