@@ -19,6 +19,19 @@ export interface Typed {
   readonly output: string | null
 }
 
+/** The sections of docs/cluster.md whose commands need several machines. */
+export const operationHeadings = [
+  'Run a cluster on several machines',
+  'Add a node',
+  'Turn a standalone broker into a cluster',
+  'Remove a node',
+  'Remove a dead node',
+  'Replace a node',
+  'Racks',
+  'Brokers and storage nodes',
+  'Several data disks',
+] as const
+
 /** All code blocks of a page, named from the root of the repository. */
 export function blocksOf(page: string): Block[] {
   let heading = ''

@@ -13,7 +13,7 @@ import { toolsAt } from '../../conformance/kafka-tools/language.ts'
 import type { Tool } from '../../conformance/kafka-tools/tools.ts'
 import { filesIn, root } from '../support/source.ts'
 import { eventually } from '../support/waiting.ts'
-import { blocksOf, commandsOf, type Typed } from './page.ts'
+import { blocksOf, commandsOf, operationHeadings, type Typed } from './page.ts'
 import { Reader } from './reader.ts'
 
 /** Downloads sixty jars where there are none. */
@@ -37,22 +37,10 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
     'asks an address elsewhere; src/server/auth/tokens.test.ts has one here',
   ],
   [
-    'docs/cluster.md',
-    'tidelog start --node-id 1 ',
-    'takes three; test/support/machines.ts starts nodes by these options',
-  ],
-  [
-    'docs/cluster.md',
-    'tidelog start --join ',
-    'takes another machine; test/clients/joining.test.ts joins by these options',
-  ],
-  [
-    'docs/cluster.md',
+    'docs/replication.md',
     'tidelog cluster recover ',
     'takes a cluster that has lost disks; test/clients/recover.test.ts has one',
   ],
-  ['docs/cluster.md', 'tidelog cluster drain ', 'takes more than three nodes; leave.test.ts has five'],
-  ['docs/cluster.md', 'tidelog cluster remove ', 'takes more than three nodes; leave.test.ts has five'],
   [
     'docs/cluster.md',
     'for host in ',
@@ -65,6 +53,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Command line': 'test/clients/cli-session.test.ts',
   'Enable TLS and SASL with rolling restarts': 'test/operations/closing.test.ts',
   'Scale on Kubernetes': 'test/operations/kubernetes.test.ts',
+  ...Object.fromEntries(operationHeadings.map(heading => [heading, 'test/operations/growing.test.ts'])),
   'One machine with many cores': 'test/clients/shards.test.ts',
   'Try tiered storage and restore a lost disk': 'test/clients/object-storage.test.ts',
   'Use S3': 'test/clients/cli-store.test.ts',
@@ -129,7 +118,10 @@ describe('what one types who runs a broker', () => {
   it('docs/cluster.md, README.md: a cluster on one machine; docs/troubleshooting.md: its health when a node is down', async () => {
     await using reader = await Reader.at()
     const [start, ...more] = typedOf('docs/cluster.md')
-    assert.deepEqual([start?.command, more], ['bin/tidelog cluster start', []])
+    assert.deepEqual(
+      [start, ...more].map(each => each?.command),
+      ['bin/tidelog cluster start', 'bin/tidelog cluster add'],
+    )
     assert.deepEqual(
       typedOf('README.md').map(({ command }) => command),
       [start?.command],
@@ -147,6 +139,7 @@ describe('what one types who runs a broker', () => {
       return /is down: 3/.test(text) && text
     })
     assert.equal(shapeOf(said), shapeOf(output ?? ''))
+    await typeAll(reader, more)
   })
 
   it('docs/log.md: a log that is watched and kept', async () => {
