@@ -14,7 +14,7 @@ import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions,
 export interface ClusterStartOptions
   extends Pick<
     BrokerStartOptions,
-    'configs' | 'memoryBytesMax' | 'callsMax' | 'users' | 'tls' | 'logLevel' | 'onFatal' | 'stateless'
+    'configs' | 'memoryBytesMax' | 'callsMax' | 'users' | 'tls' | 'logLevel' | 'onFatal' | 'stateless' | 'journalStore'
   > {
   /** How many; 3 when left out. They are numbered from 1 on. */
   readonly brokers?: number
@@ -33,6 +33,7 @@ export const brokersMax = 9
 const optionNames: ReadonlySet<string> = new Set([
   'brokers',
   'stateless',
+  'journalStore',
   'racks',
   'configs',
   'memoryBytesMax',

@@ -17,6 +17,8 @@ export interface BrokerStartOptions {
   readonly storage?: 'memory' | { readonly dir: string }
   /** As with `--stateless`: everything is in an object store, and `wipe()` loses nothing. The store is a temporary folder until `close()`. */
   readonly stateless?: boolean
+  /** With `stateless`, as `--journal-store`: a folder that acknowledges records before the store has them. It is kept at the end. */
+  readonly journalStore?: string
   /** The Kafka port on 127.0.0.1; 0, the default, takes a free one. */
   readonly port?: number
   /** The text protocol's port: closed when left out or false, true or 0 for a free one. */
@@ -79,6 +81,7 @@ const openFilesShare = 8
 const optionNames: ReadonlySet<string> = new Set([
   'storage',
   'stateless',
+  'journalStore',
   'port',
   'text',
   'http',
@@ -104,6 +107,9 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   if (typeof isStateless !== 'boolean') throw wrongOption(`stateless must be true or false, not ${shown(isStateless)}.`)
   if (isStateless && dir !== null)
     throw wrongOption('stateless has a temporary store, so it keeps no directory: leave out storage.')
+  const { journalStore } = options
+  if (journalStore !== undefined && (typeof journalStore !== 'string' || journalStore === '' || !isStateless))
+    throw wrongOption('journalStore must be the path of a folder, and needs stateless: true.')
   const broker = checkConfigs(options.configs ?? {}, { ...embeddedConfigs, ...(isStateless && statelessConfigs) })
   if (isStateless && broker.given.get('tidelog.flush') !== 'store')
     throw wrongOption('stateless allows only diskless topics: leave out tidelog.flush.')
@@ -138,7 +144,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
       store: null,
       restore: false,
       takeOver: false,
-      ...(isStateless && { isStateless }),
+      ...(isStateless && { isStateless, journalStore }),
       logLevel: logLevel === 'silent' ? 'fatal' : logLevel,
       broker,
     },

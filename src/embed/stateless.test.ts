@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { readdir } from 'node:fs/promises'
 import { test } from 'node:test'
+import { tempDir } from '../../test/support/temp-dir.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 import { startCluster } from './cluster.ts'
 
@@ -41,4 +43,15 @@ test('a stateless cluster has its records after a wipe of one broker, and of all
 test('wipe() is refused where it would lose everything', async () => {
   await using broker = await startBroker()
   await assert.rejects(broker.wipe(), { code: 'USAGE', message: /stateless: true/ })
+})
+
+test('a stateless cluster with a journal store has its records after a wipe', async () => {
+  await using dir = await tempDir()
+  await assert.rejects(startCluster({ journalStore: dir.path }), { code: 'CONFIG', message: /needs stateless/ })
+  await using cluster = await startCluster({ stateless: true, journalStore: dir.path })
+  await cluster.createTopic('orders')
+  await cluster.broker(1).produce('orders', { value: 'one' })
+  assert.ok((await readdir(dir.path, { recursive: true })).some(name => name.includes('/j/')))
+  await cluster.wipe()
+  assert.deepEqual(await valuesOf(cluster.broker(await cluster.writerOf('orders', 0)), 'orders'), ['one'])
 })

@@ -5,6 +5,7 @@ import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { NodeCompute } from '../platform/compute/compute.ts'
 import { nodeRandom } from '../platform/random.ts'
+import { volumeOf } from '../platform/store/open.ts'
 import { storeText } from '../platform/store/place.ts'
 import { StartCheck } from '../platform/store/start-check.ts'
 import { Backend, type BackendOptions } from './backend.ts'
@@ -108,7 +109,7 @@ export class OpenEngine {
     if (store !== null) this.#storeCheck = new StartCheck(store, nodeClock)
   }
 
-  #openBackend(cluster: ClusterPlace | null): Promise<Backend> {
+  async #openBackend(cluster: ClusterPlace | null): Promise<Backend> {
     const { settings, host, log, health, onFatal } = this.#startup
     const { store, listenerFacts, onUsersGone, intercept } = this.#parts
     const storeUrl = this.#storeUrl
@@ -126,6 +127,7 @@ export class OpenEngine {
         compute: this.compute,
         store,
         storeUrl,
+        volume: await volumeOf(settings.journalStore, host.clock),
         storeTried: this.#storeChecked.promise,
       },
       place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',

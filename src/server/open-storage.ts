@@ -10,6 +10,7 @@ import { openStore } from '../platform/store/open.ts'
 import { liesIn, storeText } from '../platform/store/place.ts'
 import { AddOns } from './add-ons.ts'
 import { labelDisk } from './data-dir/disks.ts'
+import { checkJournalStore } from './data-dir/journal-store.ts'
 import { settleNodeId } from './data-dir/own-identity.ts'
 import { settleStore } from './data-dir/restore.ts'
 import { takeDataDir } from './data-dir/take-data-dir.ts'
@@ -20,6 +21,8 @@ import type { Startup } from './startup.ts'
 /** Checks and locks the data directory. Returns the add-ons, which live as long as the lock; null where the host uses none. */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<AddOns | null> {
   if (host.disk !== null) return null
+  const misplaced = checkJournalStore(settings)
+  if (misplaced !== null) log.warn({ component: 'store' }, misplaced)
   const { dataDir, acceptDataLoss, restore, shards, disks, journalDir } = settings
   const disk = disks === undefined ? null : { index: disks.indexOf(dataDir), count: disks.length }
   const warn = (message: string) => log.warn({ component: 'storage' }, message)

@@ -4,6 +4,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
+import { checkJournalStore } from '../../server/data-dir/journal-store.ts'
 import type { LogLevel } from '../../server/settings/settings.ts'
 import { CliError } from '../terminal/failure.ts'
 import { note, paint, write } from '../terminal/output.ts'
@@ -22,6 +23,7 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly restart: boolean
   readonly store?: string
   readonly stateless?: boolean
+  readonly journalStore?: string
   readonly set?: readonly (readonly [string, string])[]
   readonly rack?: readonly (readonly string[])[]
   readonly logLevel: LogLevel
@@ -34,6 +36,10 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   if (flags.stateless === true && (flags.store ?? process.env['TIDELOG_STORE']) === undefined) {
     throw new CliError(exitCodes.config, '--stateless keeps everything in an object store: add --store URL')
   }
+  if (flags.journalStore !== undefined && (flags.store ?? process.env['TIDELOG_STORE']) === undefined) {
+    throw new CliError(exitCodes.config, '--journal-store is uploaded to an object store: add --store URL')
+  }
+  checkJournalStore({ dataDir, journalStore: flags.journalStore, store: null })
   const changed = await changedRoster(flags)
   const roster = changed ?? foundingRoster(flags.nodes)
   const ports = { textPort: flags.textPort ?? null, httpPort: flags.httpPort ?? null, peerPort: flags.peerPort ?? null }
@@ -42,6 +48,7 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   const more = [
     ...(flags.set ?? []).flatMap(([name, value]) => ['--set', `${name}=${value}`]),
     ...(flags.store === undefined ? [] : ['--store', flags.store]),
+    ...(flags.journalStore === undefined ? [] : ['--journal-store', flags.journalStore]),
     ...(flags.stateless === true ? ['--stateless'] : []),
     '--log-level',
     flags.logLevel,

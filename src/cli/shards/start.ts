@@ -9,6 +9,7 @@ import { nodeClock } from '../../platform/clock.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { mustHaveTokenKeys } from '../../server/auth/users.ts'
 import { checkDisk, type DiskLabel, labelsOf } from '../../server/data-dir/disks.ts'
+import { checkJournalStore } from '../../server/data-dir/journal-store.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { takeDataDir } from '../../server/data-dir/take-data-dir.ts'
 import { type Logger, openLog } from '../../server/logging/log.ts'
@@ -86,6 +87,7 @@ async function settleMachine(
   log: Logger,
 ): Promise<readonly ShardPlace[]> {
   const { dataDir, acceptDataLoss, restore, shards, nodeId: given, disks, journalDir } = settings
+  checkJournalStore(settings)
   for (const [index, label] of labels.entries())
     if (label !== null) await checkDisk(disks![index]!, { index, count: shards })
   // The first disk may be the one that has failed.

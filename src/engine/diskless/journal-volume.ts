@@ -6,7 +6,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import type { MountedVolume, Volume } from '../../io/volume.ts'
-import { isSeal, keyOfCondemned, parseJournalKey } from '../../objects/keys.ts'
+import { isSeal, parseJournalKey } from '../../objects/keys.ts'
 import { type DisklessParts, whenStored } from './parts.ts'
 
 /** A put that takes longer counts as failed. */
@@ -125,10 +125,11 @@ export class JournalVolume {
     }
     const spared = this.#needed()
     try {
-      for await (const { entries } of pagesOf(store, keyOfCondemned(clusterId, 'j/'))) {
+      for await (const { entries } of pagesOf(store, '')) {
         const { nextSegmentId } = node().metadata
         const garbage = entries.filter(entry => {
-          const id = parseJournalKey(entry.key)?.journal
+          const key = parseJournalKey(entry.key)
+          const id = key?.clusterId === clusterId ? key.journal : undefined
           // A journal with a later id has begun in a part of the metadata that this node does not have yet.
           return id !== undefined && id < nextSegmentId && this.#isOver(id) && !isSeal(entry)
         })

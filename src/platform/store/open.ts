@@ -2,6 +2,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import type { Volume } from '../../io/volume.ts'
 import { nodeClock } from '../clock.ts'
 import { type CredentialSource, credentialsIn, type Environment } from './credentials.ts'
 import { BadPlace, bucketUrlOf, parseStorePlace, type S3Place, type StorePlace } from './place.ts'
@@ -32,6 +33,11 @@ export async function openStore(
   const credentials = await sourceFor(place, environment, clock)
   const [{ S3Store }, { proxyFor }] = await Promise.all([import('./s3.ts'), import('./proxy.ts')])
   return new S3Store(place, credentials, proxyFor(new URL(bucketUrlOf(place)), environment), clock, limits)
+}
+
+/** Of `--journal-store`; null without that. */
+export async function volumeOf(path: string | undefined, clock: Clock): Promise<Volume | null> {
+  return path === undefined ? null : new (await import('./volume.ts')).FolderVolume(path, clock)
 }
 
 /** A mistake in what it needs is told before any request. */

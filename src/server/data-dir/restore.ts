@@ -19,6 +19,7 @@ import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
 import { askAgain, firstWaitMs } from '../../objects/retry.ts'
 import { whileAlive } from '../../platform/clock.ts'
+import { volumeOf } from '../../platform/store/open.ts'
 import type { Logger } from '../logging/log.ts'
 import { Peers } from '../peers/network.ts'
 import type { PeerTransport } from '../peers/transport.ts'
@@ -86,6 +87,7 @@ async function restore(parts: RestoreParts): Promise<void> {
   const warn = (message: string) => log.warn({ component: 'restore' }, message)
   const io = {
     store,
+    volume: (await (await volumeOf(settings.journalStore, clock))?.open(null)) ?? null,
     disk,
     random,
     nowMs: clock.nowMs(),
@@ -161,7 +163,7 @@ async function refuseIfBusy(clusterId: string, before: ReadonlySet<string>, part
   )
 }
 
-function report(log: Logger, clusterId: string, { nodeId, era, topics }: Restored): void {
+function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }: Restored): void {
   const about = { component: 'restore', cluster: topicIdText(clusterId as TopicId), node: nodeId as NodeId, era }
   for (const { name: topic, restored, missing } of topics) {
     const fields = { component: 'restore', topic, restored, missing }
@@ -172,6 +174,8 @@ function report(log: Logger, clusterId: string, { nodeId, era, topics }: Restore
         `topic ${topic} is restored with ${restored} records; ${missing} that were not uploaded are lost`,
       )
   }
+  if (volumes.length > 0)
+    log.warn(about, `some partitions wait for nodes that have these volumes as --journal-store: ${volumes.join(', ')}`)
   log.info({ ...about, topics: topics.length }, 'the cluster is restored from its store')
 }
 

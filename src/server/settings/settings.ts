@@ -74,6 +74,8 @@ export interface Settings {
   readonly takeOver: boolean
   /** The object store has everything, and the data directory may be lost. Left out for false. */
   readonly isStateless?: boolean
+  /** The folder of a volume for the journals of diskless topics; left out where they are in the store. */
+  readonly journalStore?: string | undefined
   readonly logLevel: LogLevel
   readonly broker: BrokerConfigs
 }
@@ -277,6 +279,12 @@ export const optionTable = [
     help: 'the object store for tiered storage (topics with remote.storage.enable): s3://BUCKET/PREFIX?region=REGION, or a directory; off starts without the previous store',
   },
   {
+    name: 'journal-store',
+    value: 'FOLDER',
+    default: null,
+    help: 'a shared or reattachable volume that acknowledges records of diskless topics before --store has them; it must outlive this node',
+  },
+  {
     name: 'stateless',
     value: null,
     default: 'false',
@@ -457,6 +465,7 @@ function interpret(
     store: readStore(find('store'), errors),
     restore: read('restore', parseRestore) ?? false,
     takeOver: read('take-over', parseSwitch),
+    ...(find('journal-store') && { journalStore: read('journal-store', parseVolume) }),
     ...(read('stateless', parseSwitch) === true && { isStateless: true }),
     logLevel: read('log-level', parseLogLevel),
   }
@@ -476,8 +485,9 @@ function interpret(
   if (cluster?.join !== undefined && cluster.secret === null && tls?.authorities != null && errors.length === 0)
     errors.push("--join with TLS needs the cluster's secret; add --cluster-secret-file FILE.")
   const hasStore = settings.store !== null && settings.store.kind !== 'off'
-  const ofStore = settings.restore !== false ? 'restore' : settings.takeOver ? 'take-over' : null
-  if (ofStore !== null && !hasStore && errors.length === 0)
+  const ofStore =
+    settings.restore !== false ? 'restore' : settings.takeOver ? 'take-over' : find('journal-store') && 'journal-store'
+  if (ofStore !== undefined && !hasStore && errors.length === 0)
     errors.push(`${ofStore} needs the store of the cluster: add --store URL.`)
   const withDefaults = settings.isStateless === true ? [...places, statelessDefaults] : places
   const configs = readBrokerConfigs(withDefaults, errors)
@@ -597,6 +607,9 @@ class Problem {
 }
 
 const parsePath = (text: string) => (text.trim() === '' ? new Problem('is not a folder') : text)
+
+const parseVolume = (text: string) =>
+  /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? new Problem('must be a folder') : parsePath(text)
 
 function parseHost(text: string): string | Problem {
   const host = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text

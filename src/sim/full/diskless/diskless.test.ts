@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeId, Offset } from '../../../base/ids.ts'
-import { flattenRope } from '../../../base/rope.ts'
+import type { NodeId } from '../../../base/ids.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
@@ -10,16 +9,6 @@ import { runNodes } from '../run.ts'
 import { Ground } from './ground.ts'
 
 const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
-
-async function valuesOf(ground: Ground, topic: string): Promise<string> {
-  let text = ''
-  for (let from = 0; from < (ground.partition(topic)?.highWatermark ?? 0); from++) {
-    const request = { from: from as Offset, bytesMax: 1, minOne: true }
-    const read = await ground.finish(Promise.resolve(ground.partition(topic)?.read(request)))
-    text += /<(\w)>/.exec(read === undefined ? '' : flattenRope(read.records).toString('latin1'))?.[1] ?? '?'
-  }
-  return text
-}
 
 test('a frozen writer acknowledges nothing that the takeover has not found', async () => {
   const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')
@@ -46,7 +35,7 @@ test('a store that is away during a takeover holds up the stored topic alone, an
   assert.ok(run.engines.every(({ archive }) => archive?.warning != null))
   bucket.heal()
   assert.ok((await ground.finish(ground.append('stored', 0, '<b>'))) < 8000)
-  assert.equal(await valuesOf(ground, 'stored'), 'ab')
+  assert.equal(await ground.valuesOf('stored'), 'ab')
 })
 
 test('batches that wait for the store fill a window and no more; then they are refused at once', async () => {
@@ -81,7 +70,7 @@ test('a takeover waits where an acknowledged object is missing, and names it', a
   assert.ok(run.engines.some(({ archive }) => archive?.warning?.includes(`${key} is missing`)))
   bucket.giveBack()
   await ground.finish(ground.append('stored', 0, '<d>'))
-  assert.equal(await valuesOf(ground, 'stored'), 'abcd')
+  assert.equal(await ground.valuesOf('stored'), 'abcd')
 })
 
 test('the journal stays short, the cache is evicted, and a deleted topic leaves nothing but seals', async () => {
@@ -99,7 +88,7 @@ test('the journal stays short, the cache is evicted, and a deleted topic leaves 
   const { nodeId } = journalOf(ground)
   run.kill(nodeId)
   await ground.finish(ground.append('stored', 0, '<x>'))
-  assert.equal(await valuesOf(ground, 'stored'), `${'0123456789'.repeat(7)}x`)
+  assert.equal(await ground.valuesOf('stored'), `${'0123456789'.repeat(7)}x`)
   const engine = run.engines[0] as Engine
   const writer = ground.partition('stored')?.leader as NodeId
   await ground.finish(engine.deleteTopic(engine.topicByName('stored')?.id as never))

@@ -1,6 +1,7 @@
 /** Three whole nodes with production's settings and a store as slow as S3, for tests and figures of stored topics in simulated time. */
 import assert from 'node:assert/strict'
-import { ropeOf } from '../../../base/rope.ts'
+import type { Offset } from '../../../base/ids.ts'
+import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
 import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
@@ -75,6 +76,17 @@ export class Ground implements Disposable {
     const sinceMs = this.nowMs
     while ((await this.appendOnce(topic, index, value)) !== 'NONE') await this.run.sleep(100)
     return this.nowMs - sinceMs
+  }
+
+  /** Of records whose values are a letter in angle brackets: those letters. */
+  async valuesOf(topic: string): Promise<string> {
+    let text = ''
+    for (let from = 0; from < (this.partition(topic)?.highWatermark ?? 0); from++) {
+      const request = { from: from as Offset, bytesMax: 1, minOne: true }
+      const read = await this.finish(Promise.resolve(this.partition(topic)?.read(request)))
+      text += /<(\w)>/.exec(read === undefined ? '' : flattenRope(read.records).toString('latin1'))?.[1] ?? '?'
+    }
+    return text
   }
 
   /** How many requests of a kind went to keys with this in them. */

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { tempDir } from '../../../test/support/temp-dir.ts'
+import { checkJournalStore } from './journal-store.ts'
+
+test('a journal store shares no folder with a data directory or the store, also by way of symbolic links', async () => {
+  await using dir = await tempDir()
+  const at = (name: string) => join(dir.path, name)
+  for (const name of ['data', 'volume/inner', 'other/journal']) mkdirSync(at(name), { recursive: true })
+  for (const name of ['other/identity', 'file']) writeFileSync(at(name), '')
+  const links = { 'to-data': 'data', dangling: 'data/not/yet', 'to-volume': 'volume/inner', circle: 'circle' }
+  for (const [name, target] of Object.entries(links)) symlinkSync(target, at(name))
+  const check = (journalStore: string, dataDir = 'data') =>
+    checkJournalStore({
+      journalStore: at(journalStore),
+      dataDir: at(dataDir),
+      store: { kind: 'folder', path: at('store') },
+    })
+  for (const inside of ['data', 'data/a/b', 'to-data/a', 'dangling', 'volume/../data/a', 'other/a'])
+    assert.throws(() => check(inside), { code: 'CONFIG', message: /is inside the data directory/ }, inside)
+  for (const dataDir of ['volume/data', 'to-volume', 'to-volume/data'])
+    assert.throws(() => check('volume', dataDir), { code: 'CONFIG', message: /contains the data directory/ }, dataDir)
+  assert.throws(() => check('store/a'), /is inside the object store/)
+  assert.throws(() => check('file/a'), /is not a folder/)
+  assert.throws(() => check('circle'), /leads to itself/)
+  assert.match(check('data-2') ?? '', /is on the file system of the data directory/)
+})

@@ -1,0 +1,66 @@
+/** Checks the folder of `--journal-store` before a start changes anything. It has to outlive the node, so it shares no folder with its data. */
+import { accessSync, constants, existsSync, readlinkSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname, join, parse, resolve, sep } from 'node:path'
+import { TidelogError } from '../../base/errors.ts'
+import type { Settings } from '../settings/settings.ts'
+
+type Folders = Pick<Settings, 'dataDir' | 'journalStore' | 'journalDir' | 'disks' | 'store'>
+
+const linksMax = 40
+
+/** Throws `CONFIG`. Returns a warning where the folder is unlikely to be a volume of its own; else null. */
+export function checkJournalStore({ journalStore, dataDir, disks = [], journalDir, store }: Folders): string | null {
+  if (journalStore === undefined) return null
+  const refusal = (why: string) => new TidelogError('CONFIG', `--journal-store ${resolve(journalStore)} ${why}`)
+  const folder = realPath(journalStore)
+  const others = [
+    ...[dataDir, ...disks].map(path => ['the data directory', path] as const),
+    ...(journalDir === undefined ? [] : [['the journal directory', journalDir] as const]),
+    ...(store?.kind === 'folder' ? [['the object store', store.path] as const] : []),
+    ...ancestorsOf(folder)
+      .filter(path => existsSync(join(path, 'identity')) && existsSync(join(path, 'journal')))
+      .map(path => ['the data directory', path] as const),
+  ]
+  const advice = 'choose a folder apart from it, on a volume that outlives the node'
+  for (const [what, path] of others) {
+    if (isWithin(folder, realPath(path))) throw refusal(`is inside ${what} ${resolve(path)}; ${advice}`)
+    if (isWithin(realPath(path), folder)) throw refusal(`contains ${what} ${resolve(path)}; ${advice}`)
+  }
+  const existing = nearestExisting(folder)
+  if (!statSync(existing).isDirectory()) throw refusal(`cannot be used: ${existing} is not a folder`)
+  try {
+    accessSync(existing, constants.R_OK | constants.W_OK | constants.X_OK)
+  } catch (error) {
+    throw refusal(`cannot be used: ${(error as Error).message}`)
+  }
+  const local = [nearestExisting(realPath(dataDir)), parse(folder).root]
+  if (local.every(path => statSync(path).dev !== statSync(existing).dev)) return null
+  return `--journal-store ${resolve(journalStore)} is on the file system of the data directory or of the root folder; if it does not outlive this machine, acknowledged records are lost with it`
+}
+
+const isWithin = (path: string, folder: string) => join(path, sep).startsWith(join(folder, sep))
+
+/** From the path itself up. */
+const ancestorsOf = (path: string): string[] =>
+  dirname(path) === path ? [path] : [path, ...ancestorsOf(dirname(path))]
+
+const nearestExisting = (path: string) => ancestorsOf(path).find(existsSync) as string
+
+/** Also of a path that does not exist yet, or is a symbolic link to such a one. */
+function realPath(given: string, links = 0): string {
+  const path = resolve(given)
+  if (existsSync(path)) return realpathSync(path)
+  const parent = realPath(dirname(path), links)
+  const target = linkTarget(path)
+  if (target === null) return join(parent, basename(path))
+  if (links === linksMax) throw new TidelogError('CONFIG', `${path} is a symbolic link that leads to itself`)
+  return realPath(resolve(parent, target), links + 1)
+}
+
+function linkTarget(path: string): string | null {
+  try {
+    return readlinkSync(path)
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,79 @@
+/** Real processes with `--journal-store`, and folders as their volume and their store. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { Cli } from '../support/cli.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
+
+const waitMs = 60_000
+
+async function site() {
+  const cleanups = new AsyncDisposableStack()
+  const { path } = cleanups.use(await tempDir())
+  const pathOf = (name: string) => join(path, name)
+  const spawn = (...flags: readonly string[]) => {
+    const node = Tidelog.spawn({ dataDir: pathOf('data'), flags })
+    cleanups.defer(async () => void (await node.kill()))
+    return node
+  }
+  const start = async (...flags: readonly string[]) => {
+    const node = spawn('--stateless', '--store', pathOf('store'), ...flags)
+    await node.ready()
+    return { node, cli: new Cli(`localhost:${node.port}`) }
+  }
+  const wipe = async (node: Tidelog) => {
+    await node.kill()
+    await rm(node.dataDir, { recursive: true })
+  }
+  return { pathOf, spawn, start, wipe, [Symbol.asyncDispose]: () => cleanups.disposeAsync() }
+}
+
+const objectsIn = async (folder: string) =>
+  (await readdir(folder, { recursive: true })).filter(name => /\/j\/\d+\/\d{16}$/.test(name))
+
+describe('--journal-store', () => {
+  it('has the records of a wiped node; an empty mount point is waited at; a graceful stop needs the volume no more', async () => {
+    await using at = await site()
+    const volume = at.pathOf('volume')
+    const first = await at.start('--journal-store', volume)
+    await first.node.logs(/is the new volume/, waitMs)
+    await first.cli.text(['topic', 'create', 'orders'])
+    await first.cli.text(['produce', 'orders'], 'one\n')
+    assert.deepEqual([(await objectsIn(volume)).length, await objectsIn(at.pathOf('store'))], [1, []])
+    await at.wipe(first.node)
+
+    await rename(volume, at.pathOf('detached'))
+    await mkdir(volume)
+    const second = await at.start('--journal-store', volume)
+    await second.node.logs(/wait for the takeover of its journal: it is on the volume [0-9a-f]{32}/, waitMs)
+    assert.deepEqual(await readdir(volume), [])
+    await rename(at.pathOf('detached'), volume)
+    await second.node.logs(/took over the journal[\s\S]*/, waitMs)
+    await second.node.logs(/works again/, waitMs)
+    await second.cli.text(['produce', 'orders'], 'two\n')
+    await eventually(waitMs, 'a seal and one new object', async () => (await objectsIn(volume)).length === 2)
+    await second.node.stop()
+
+    await rm(volume, { recursive: true })
+    await rm(at.pathOf('data'), { recursive: true })
+    const third = await at.start()
+    assert.equal(await third.cli.text(['consume', 'orders', '-n', '2']), 'one\ntwo\n')
+  })
+
+  it('is refused inside the data directory, and without a store', async () => {
+    await using at = await site()
+    for (const [flags, sentence] of [
+      [['--store', at.pathOf('store'), '--journal-store', at.pathOf('data/volume')], /is inside the data directory/],
+      [['--journal-store', at.pathOf('volume')], /journal-store needs the store/],
+    ] as const) {
+      const node = at.spawn(...flags)
+      assert.equal((await node.ended(waitMs)).code, 78)
+      assert.match(node.stderr, sentence)
+    }
+    assert.deepEqual(['data/volume', 'data/identity', 'store', 'volume'].map(at.pathOf).filter(existsSync), [])
+  })
+})
