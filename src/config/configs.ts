@@ -200,9 +200,6 @@ export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string,
   const settings = topicSettings(broker, overrides)
   if (broker.isStateless === true && settings.flush !== 'store')
     return 'A stateless cluster has only diskless topics: tidelog.flush must be store.'
-  if (broker.isStateless === true && settings.compacts)
-    return 'A stateless cluster has only diskless topics, and those cannot be compacted.'
-  if (settings.compacts && overrides.get('tidelog.flush') === 'store') return notStoredText('the topic is compacted')
   return tieringConflict(settings)
 }
 

@@ -20,13 +20,9 @@ describe('a topic in the object store', () => {
     assert.equal(refusal(tiered, brokerConfigs()), without)
   })
 
-  it('is not compacted', () => {
-    assert.equal(refusal({ ...tiered, 'cleanup.policy': 'delete' }), null)
-    for (const policy of ['compact', 'compact,delete'])
-      assert.match(
-        refusal({ ...tiered, 'cleanup.policy': policy }) ?? '',
-        /^Remote log storage only supports topics with cleanup.policy=delete/,
-      )
+  it('may be compacted', () => {
+    for (const policy of ['delete', 'compact', 'compact,delete'])
+      assert.equal(refusal({ ...tiered, 'cleanup.policy': policy }), null)
   })
 
   it('keeps no more on disk than at all', () => {

@@ -5,7 +5,6 @@ import type { PartitionId } from '../chain/segment.ts'
 import type { Metadata, Topic as TopicRecord } from '../cluster/metadata.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../config/configs.ts'
 import { topicDefaultsIn } from '../config/dynamic-configs.ts'
-import { withFlushOfTopic } from '../config/tiering-rules.ts'
 import { isInternalTopic } from '../config/topic-names.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Node } from '../node/node.ts'
@@ -134,7 +133,7 @@ export class OpenTopics {
 
   /** A tiered topic rolls its segments at least as often as tiered storage asks: until then only disks have the records. */
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
-    const settings = withFlushOfTopic(this.settingsOf(configs), name)
+    const settings = this.settingsOf(configs)
     const rollMs = this.#parts.partitionParts().archive?.parts.settings.rollMs ?? -1
     if (rollMs < 0 || !isUploaded({ internal: isInternalTopic(name), settings })) return settings
     return { ...settings, segmentMs: Math.min(settings.segmentMs, rollMs) }

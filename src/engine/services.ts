@@ -14,6 +14,7 @@ import { turnsOf } from '../log/background-pace.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from '../node/node.ts'
 import type { StoredCopies } from '../node/stored-copies.ts'
+import { Pace } from '../objects/pace.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
 import type { OtherCopies } from './api/storage.ts'
@@ -24,6 +25,8 @@ import { Integrity } from './integrity/integrity.ts'
 import type { OpenTopics } from './open-topics.ts'
 import { ReplicationKeeper, type ReplicationKeeperParts } from './replication-keeper.ts'
 import { RetentionTicks } from './retention-ticks.ts'
+import { Merger } from './rewriting/merger.ts'
+import type { RewriteParts } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
 import { Archive } from './tiering/tiering.ts'
 
@@ -68,7 +71,15 @@ export class Services {
     this.archive = openArchive(parts)
     this.diskless = this.archive && openDiskless(this.archive, parts)
     copies.cacheWatcher = this.diskless
-    this.compactor = new Compactor({ ...shared, settings: settings.compaction, topics: () => topics.sorted() })
+    const rewriting = this.archive === null ? undefined : rewritingIn(this.archive)
+    if (rewriting !== undefined)
+      this.archive?.addTask(new Merger(rewriting, ({ configs }) => topics.settingsOf(configs)))
+    this.compactor = new Compactor({
+      ...shared,
+      rewriting,
+      settings: settings.compaction,
+      topics: () => topics.sorted(),
+    })
     this.integrity = new Integrity({
       ...shared,
       scrub: settings.scrub,
@@ -125,6 +136,16 @@ function openDiskless(archive: Archive, { io, fail }: ServicesParts): Diskless {
   )
   archive.otherWarning = () => opened.warning
   return opened
+}
+
+function rewritingIn({ parts, copies }: Archive): RewriteParts {
+  const { clock, life, settings } = parts
+  const pace = new Pace(
+    clock,
+    waitMs => life.sleep(waitMs),
+    () => settings.copyBytesPerSecond,
+  )
+  return { ...parts, pace, isOpen: () => copies.isOpen }
 }
 
 function openArchive(parts: ServicesParts): Archive | null {

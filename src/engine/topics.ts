@@ -8,7 +8,7 @@ import { randomId } from '../cluster/identity.ts'
 import type { Topic } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { clusterSizeOf, replicationFor } from '../config/min-insync.ts'
-import { notStoredText, withFlushOfTopic } from '../config/tiering-rules.ts'
+import { notStoredText } from '../config/tiering-rules.ts'
 import type { Random } from '../io/random.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
@@ -124,9 +124,9 @@ export class TopicAdmin {
     return Promise.all(elections.map(election => electLeader(this.#parts, id, election)))
   }
 
-  #replication(replicas: number, { name, configs }: Pick<Topic, 'name' | 'configs'>) {
+  #replication(replicas: number, { configs }: Pick<Topic, 'configs'>) {
     const { topics, node } = this.#parts
-    const settings = withFlushOfTopic(topics.settingsOf(configs), name)
+    const settings = topics.settingsOf(configs)
     return replicationFor({ configs, settings }, replicas, clusterSizeOf(node()))
   }
 

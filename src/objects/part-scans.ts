@@ -126,7 +126,8 @@ async function scanPart(
   return scan.found
 }
 
-function piecesOf(blocks: readonly PlacedBlock[]): PlacedBlock[][] {
+/** Neighbours that one get brings. */
+export function piecesOf(blocks: readonly PlacedBlock[]): PlacedBlock[][] {
   const pieces: PlacedBlock[][] = []
   for (const block of blocks) {
     const piece = pieces.at(-1)

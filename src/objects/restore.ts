@@ -17,6 +17,7 @@ import {
   type Partition,
   type PartitionId,
   type Segment,
+  writtenAs,
 } from '../chain/segment.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/archived-segments.ts'
 import { archives } from '../cluster/commands.ts'
@@ -90,7 +91,11 @@ export function takeIn(kept: Kept, { object, part }: Upload, firstNewId: number,
     return goOn({ ...kept, chain: [...before, whole], end: part.end, rest: rest.slice(1) })
   }
   // The copy knows of other records there; and of two lives that wrote there the later one counts.
-  if ((next !== undefined && next.end !== null) || part.segmentId < Math.max(firstNewId, last?.id ?? 0)) return null
+  if (
+    (next !== undefined && next.end !== null) ||
+    part.segmentId < Math.max(firstNewId, last === undefined ? 0 : writtenAs(last))
+  )
+    return null
   const isOfLast = last?.id === part.segmentId
   const segment = grownBy(isOfLast ? last : newSegment(part, nowMs), part, range)
   return { ...kept, chain: [...(isOfLast ? chain.slice(0, -1) : chain), segment], end: part.end, rest: [] }
@@ -102,7 +107,9 @@ function withoutCopies(segment: Segment): Segment {
 
 function cutAt(segment: Segment, end: Offset): Segment {
   const bytes = archivedBytes(segment)
-  return { ...withoutCopies(segment), state: 'sealed', end, bytes, checksum: 0, sealReason: 'recovery' }
+  // Readers go by it to leave out the empty batches.
+  const sealReason = segment.sealReason === 'compaction' ? 'compaction' : 'recovery'
+  return { ...withoutCopies(segment), state: 'sealed', end, bytes, checksum: 0, sealReason }
 }
 
 /** The checksum of several parts together is not known; only copies on nodes are compared with it. */
@@ -267,7 +274,7 @@ const endOf = ({ chain, logStartOffset }: Partition): number => Math.max(chain.a
 export function restoredEnd({ restoredFrom, topics }: Metadata, id: PartitionId): Offset | null {
   const partition = restoredFrom === 0 ? undefined : topics.get(id.topicId)?.partitions[id.index]
   if (partition === undefined) return null
-  const younger = partition.chain.find(segment => segment.id >= restoredFrom)
+  const younger = partition.chain.find(segment => writtenAs(segment) >= restoredFrom)
   // Nothing is missing of a partition that waits for a takeover, wherever that finds its end.
   if (younger === undefined && partition.chain.at(-1)?.end === null) return Number.MAX_SAFE_INTEGER as Offset
   return younger?.base ?? (endOf(partition) as Offset)

@@ -57,7 +57,6 @@ async function configs(tools: Tools): Promise<void> {
   ]
   for (const line of due) holds(described.includes(`\n  ${line}`), `the configs lack ${line}: ${described}`)
   const refused = [
-    'cleanup.policy=compact',
     'local.retention.ms=999999999999',
     // Nothing could leave the disk any more, so that local retention must be that of the topic.
     'remote.log.copy.disable=true',

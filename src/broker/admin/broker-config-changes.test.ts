@@ -140,8 +140,8 @@ describe('dynamic broker configs of one node', () => {
       ]),
     })
     await assert.rejects(
-      alterConfigs(kafka, 'cluster', { 'log.cleanup.policy': 'compact' }),
-      /topic t on node 1: Remote log storage/,
+      alterConfigs(kafka, 'cluster', { 'log.retention.ms': '8000' }),
+      /topic t on node 1: local.retention.ms/,
     )
     await assert.rejects(
       alterConfigs(kafka, 1, { 'log.retention.ms': '8000' }),

@@ -186,11 +186,13 @@ async function changeTopic<A extends AskedChange>(
       return { refusal: { error: 'INVALID_CONFIG', message } }
     }
     // First, so that a node which is killed in between is asked once more, and no topic out of the store has records only there.
-    if (leavesStore) await dropFromStore(topic)
+    // A compacted topic would lose the newest value of old keys: compaction brings its records back to the disks instead.
+    const drops = leavesStore && !settings.compacts
+    if (drops) await dropFromStore(topic)
     const error = await storage.configureTopic(topic.id, topic.version, changed)
     if (error === 'NONE') {
       // What disks have let go of meanwhile.
-      if (leavesStore) await dropFromStore(topic)
+      if (drops) await dropFromStore(topic)
       tell(context, { event: 'topic configured', topic: topic.name, configs: differences(topic.configs, changed) })
       return { refusal: null }
     }

@@ -215,17 +215,18 @@ async function committedOnly(
 ): Promise<ReadOutcome & Pick<Found, 'aborted'>> {
   if (outcome.records.length === 0) return outcome
   const isAllStable = to >= outcome.highWatermark
-  if (isAllStable && !partition.mayHaveAborted(from)) return outcome
-  const { bytes, end } = wholeBatches(outcome.records, to)
-  if (end === null) {
+  if (isAllStable && !partition.mayHaveAborted(from) && outcome.isReplaced?.() !== true) return outcome
+  const nothing = () => {
     outcome.release?.()
     const { error, highWatermark, logStartOffset } = outcome
     return { error, records: emptyRope, highWatermark, logStartOffset, aborted: [] }
   }
+  const { bytes, end } = wholeBatches(outcome.records, to)
+  if (end === null) return nothing()
   const records = sliceRope(outcome.records, 0, bytes)
   try {
     const aborted = await partition.abortedIn(from, end)
-    return { ...outcome, records, aborted }
+    return outcome.isReplaced?.() === true ? { ...nothing(), isLate: true } : { ...outcome, records, aborted }
   } catch (error) {
     outcome.release?.()
     const isCorrupt = error instanceof TidelogError && error.code === 'CORRUPT'

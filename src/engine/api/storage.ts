@@ -510,6 +510,8 @@ export interface ReadOutcome {
   readonly logStartOffset: Offset
   /** There is more at `from`, and the object store has not given it yet: the next read may find it. */
   readonly isLate?: boolean
+  /** Of a compacted topic: whether compaction has replaced these records since. The partition may then not know which of them were aborted. */
+  readonly isReplaced?: () => boolean
   /**
    * Called once when `records` are not looked at any more, so that their memory is used again. To forget it does no harm but
    * to leave that memory to the garbage collector.

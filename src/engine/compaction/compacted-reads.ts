@@ -20,6 +20,23 @@ export function readWithRecords(record: Partition | null, request: ReadRequest, 
   return withoutEmpty(read(seen), from => read({ ...seen, from }))
 }
 
+/** The outcome with `isReplaced`. `before`: the record when the read began. */
+export function watchedForReplacement(
+  outcome: ReturnType<Read>,
+  from: Offset,
+  before: Partition | null,
+  now: () => Partition | null,
+): ReturnType<Read> {
+  const compactedIn = (record: Partition | null) =>
+    (record?.chain ?? []).filter(one => one.sealReason === 'compaction' && (one.end ?? 0) > from).map(({ id }) => id)
+  const isReplaced = () => {
+    if (now() === before) return false
+    const known = new Set(compactedIn(before))
+    return compactedIn(now()).some(id => !known.has(id))
+  }
+  return outcome instanceof Promise ? outcome.then(done => ({ ...done, isReplaced })) : { ...outcome, isReplaced }
+}
+
 /** `first` without its empty batches; where nothing else is left, what `readFrom` finds behind them. */
 async function withoutEmpty(
   first: ReadOutcome | Promise<ReadOutcome>,

@@ -4,6 +4,8 @@
  *
  *     takeSegmentId → files written and synced → replaceSealed → the old files go, after file.delete.delay.ms
  *
+ * Segments in the object store are read from there and replaced there instead (`round-store.ts`).
+ *
  * Until the last command nothing has changed for anybody, so a crash, a full disk or a change of leader costs the work and nothing else.
  * Reads go over from the old to the new between two steps of this node.
  */
@@ -11,13 +13,15 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
+  isReleased,
   isReplica,
   type PartitionId,
   type Partition as PartitionRecord,
   type Replica,
+  type Segment,
   writesToCache,
 } from '../../chain/segment.ts'
-import type { Command } from '../../cluster/commands.ts'
+import type { Command, CommandOf } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Timer } from '../../io/clock.ts'
@@ -34,9 +38,11 @@ import type { StoredCopies } from '../../node/stored-copies.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { OtherCopies, PartitionStore, Topic } from '../api/storage.ts'
-import { compactsHere, type PlannerParts, prospectOf } from './planner.ts'
+import type { RewriteParts } from '../rewriting/rewrite.ts'
+import { compactsHere, type PlannerParts, placeOf, prospectOf } from './planner.ts'
 import { ReceivedCopies } from './replica-receiver.ts'
 import { GivenCopies } from './replica-sender.ts'
+import { roundStoreOf } from './round-store.ts'
 
 export interface CompactorParts {
   readonly store: LogStore
@@ -48,6 +54,8 @@ export interface CompactorParts {
   /** Null where there are no other nodes. */
   readonly others: () => OtherCopies | null
   readonly topics: () => readonly Topic[]
+  /** Left out without an object store. */
+  readonly rewriting?: RewriteParts | undefined
   /** Raises the cluster's feature level where the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
@@ -201,8 +209,8 @@ export class Compactor {
   }
 
   get #planning(): PlannerParts {
-    const { store, copies, node } = this.#parts
-    return { clock: store.io.clock, node: node(), copies }
+    const { store, copies, node, rewriting } = this.#parts
+    return { clock: store.io.clock, node: node(), copies, isStoreOpen: rewriting?.isOpen() === true }
   }
 
   /** A replica's core forgets them at a restart; its log does not. */
@@ -222,7 +230,9 @@ export class Compactor {
     try {
       const log = this.#parts.copies.logOf(id)
       const { segmentBytes, indexIntervalBytes, deleteRetentionMs } = topic.settings
+      const isWanted = (record: PartitionRecord, old: readonly SegmentId[]) => this.#isWanted(id, record, old, 'store')
       const done = await runRound(plan, {
+        store: await roundStoreOf(this.#parts.rewriting ?? null, id, plan, isWanted),
         log,
         compute,
         mapBytesMax: this.#settings.mapBytesMax,
@@ -334,15 +344,15 @@ export class Compactor {
    */
   async #propose(id: PartitionId, made: Made, given: GivenCopies | null): Promise<boolean> {
     const { node, propose } = this.#parts
-    const { id: segment, bytes, maxTimestamp, checksum, old } = made
+    const { id: segment, old } = made
     let undecided = -1
     let isRefused = false
     for (;;) {
       const record = node().metadata.partition(id)
       if (record?.chain.some(one => one.id === segment) === true) return true
-      const isWanted = !isRefused && record !== null && this.#isWanted(id, record, old)
+      const isWanted = !isRefused && record !== null && this.#isWanted(id, record, old, 'disk')
       const replicas = isWanted ? await this.#holders(record.version, given) : []
-      const wanted = record?.chain.find(one => one.id === old.at(-1))?.ackQuorum ?? 1
+      const wanted = modelOf(record, old)?.ackQuorum ?? 1
       const isReplacing = isWanted && replicas.length >= wanted
       if (record === null || (!isReplacing && record.version !== undecided)) {
         given?.end()
@@ -351,10 +361,9 @@ export class Compactor {
         throw new TidelogError('OVERLOADED', `${replicas.length} of ${wanted} nodes took the new segment`)
       }
       const about = { topicId: id.topicId, partition: id.index, version: record.version }
-      const compacted = { id: segment, bytes, maxTimestamp, checksum, replicas }
       const outcome = await propose(
         isReplacing
-          ? { do: 'replaceSealed', ...about, old, compacted }
+          ? replacement(about, record, made, replicas)
           : { do: 'advanceStart', ...about, offset: record.logStartOffset },
       ).catch(error => {
         if (isUndecided(error)) return null
@@ -368,10 +377,15 @@ export class Compactor {
   }
 
   /**
-   * Not where the topic has gone over to the object store meanwhile: what is uploaded by now has more than the new segment. Nor while a new
+   * Not where the topic has gone over to the object store meanwhile, or has left it: the new segment is in the wrong place. Nor while a new
    * leader may be asking for the producers of the newest sealed segment, which it does by that segment's id.
    */
-  #isWanted({ topicId, index }: PartitionId, { chain }: PartitionRecord, old: readonly SegmentId[]): boolean {
+  #isWanted(
+    { topicId, index }: PartitionId,
+    { chain }: PartitionRecord,
+    old: readonly SegmentId[],
+    target: 'disk' | 'store',
+  ): boolean {
     // What a lost seal file knew would be lost on all replicas.
     if (old.some(id => this.#parts.copies.checks?.isAvoided(id) === true)) return false
     const topic = this.#parts.topics().find(one => one.id === topicId)
@@ -381,10 +395,10 @@ export class Compactor {
       compactsHere(this.#planning, partition, { topicId, index }) &&
       partition.lastStableOffset !== null
     if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
-    return (
-      topic?.settings.compacts === true &&
-      old.every(one => chain.some(other => other.id === one && other.state === 'sealed'))
-    )
+    if (topic?.settings.compacts !== true) return false
+    const isInPlace = (segment: Segment) =>
+      ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
+    return old.every(one => chain.some(other => other.id === one && other.state === 'sealed' && isInPlace(other)))
   }
 
   /** Who has all of the new segment, this node first. */
@@ -397,10 +411,9 @@ export class Compactor {
   #givenCopies(id: PartitionId, made: Made, check: () => void): { copies: GivenCopies; to: NodeId[] } | null {
     const { node, others, store } = this.#parts
     const ask = others()?.ask
-    const newest = node()
-      .metadata.partition(id)
-      ?.chain.find(segment => segment.id === made.old.at(-1))
-    const to = (newest?.complete ?? []).filter(one => one !== node().peer.nodeId && node().isLive(one))
+    const newest = modelOf(node().metadata.partition(id), made.old)
+    const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
+    const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
     if (ask === undefined || newest === undefined || to.length === 0) return null
     return { copies: new GivenCopies({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
   }
@@ -417,6 +430,25 @@ export class Compactor {
     this.#wake = null
     if (this.#isClosed) throw new TidelogError('CLOSED', 'compaction stops with the node')
   }
+}
+
+/** The segment whose replicas and quorum the new one gets: the open one, for what returns from the object store. */
+function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Segment | undefined {
+  const newest = record?.chain.find(({ id }) => id === old.at(-1))
+  return newest !== undefined && isReleased(newest) ? record?.chain.at(-1) : newest
+}
+
+/** Older programs know `replaceSealed`, which is enough for segments that never left the disks. This node is the first of `replicas`. */
+function replacement(
+  about: Pick<CommandOf<'rewriteSealed'>, 'topicId' | 'partition' | 'version'>,
+  { chain }: PartitionRecord,
+  { id, bytes, maxTimestamp, checksum, old, cleanedTo }: Made,
+  replicas: readonly Replica[],
+): Command {
+  const compacted = { id, bytes, maxTimestamp, checksum, replicas }
+  if (!chain.some(one => old.includes(one.id) && isReleased(one)))
+    return { do: 'replaceSealed', ...about, old, compacted }
+  return { do: 'rewriteSealed', ...about, old, ...compacted, proposer: replicas[0] as Replica, cleanedTo, archive: [] }
 }
 
 const keyOf = ({ topicId, index }: PartitionId) => `${topicId}-${index}`

@@ -4,7 +4,11 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import {
+  archivedBytes,
+  isArchived,
   isGivenUp,
+  isReleased,
+  isStored,
   type PartitionId,
   type Partition as PartitionRecord,
   type Segment,
@@ -13,7 +17,7 @@ import {
 import { compactingNode } from '../../cluster/compacting-node.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Clock, mayDeleteByAge } from '../../io/clock.ts'
-import { type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
+import { type Place, type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
 import { sealOf } from '../../log/compaction/round.ts'
 import type { Node } from '../../node/node.ts'
 import type { StoredCopies } from '../../node/stored-copies.ts'
@@ -23,6 +27,8 @@ export interface PlannerParts {
   readonly clock: Clock
   readonly node: Node
   readonly copies: StoredCopies
+  /** This node may put objects into the store. */
+  readonly isStoreOpen: boolean
 }
 
 export interface Prospect {
@@ -66,22 +72,34 @@ export async function prospectOf(
   // min.compaction.lag.ms protects records by their age.
   if (minLagMs > 0 && !mayDeleteByAge(clock)) return { ...nothing, againMs: rollMs }
   // The operator has accepted that their records are gone, so no tombstone has anything to delete there.
-  const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment))
+  const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment) && !isHole(segment))
   const sealed: SealedSegment[] = []
-  for (const segment of segments) sealed.push(await factsOf(parts, segment))
+  for (const segment of segments) sealed.push(await factsOf(parts, segment, placeOf(segment, settings)))
+  // What is to be in the object store is compacted when it is there.
+  const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isArchived(one) && parts.isStoreOpen))
+  const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
   const nowMs = clock.nowMs()
-  const plan = planOf(sealed, lastStableOffset, { minDirtyRatio, minLagMs, maxLagMs }, nowMs)
+  const plan = planOf(sealed, usableEnd, { minDirtyRatio, minLagMs, maxLagMs }, nowMs)
   if (plan?.isDue !== true) {
     const dirty = sealed.find(({ cleanedTo, end }) => cleanedTo < end)
     const overdueMs = dirty === undefined ? never : dirty.createdAtMs + maxLagMs - nowMs
     return { ...nothing, againMs: overdueMs < 0 ? rollMs : Math.min(rollMs, overdueMs + 1) }
   }
-  const needed = segments.slice(0, plan.segments.length)
+  const needed = segments.filter((_, i) => plan.segments[i]?.place === 'disk')
   const obstacle = whyTooFew(parts, needed) ?? fetchLacking(parts, id, record, needed)
   // The flusher has yet to write a segment that was just sealed or fetched.
   const isAtHand = !parts.copies.logOf(id).flush.awaitsSeal
   return { plan: obstacle === null && isAtHand ? plan : null, obstacle, againMs: 0 }
 }
+
+export function placeOf(segment: Segment, { flush, isTiered, isCopyingOff }: TopicSettings): Place {
+  if (isStored(segment)) return 'stored'
+  if (flush === 'store' || (isTiered && (!isCopyingOff || isArchived(segment)))) return 'tiered'
+  return isReleased(segment) ? 'returning' : 'disk'
+}
+
+/** A restore has found nothing of it. */
+const isHole = (segment: Segment) => isReleased(segment) && archivedBytes(segment) === 0
 
 /** Returns in how long to check again. An empty segment may get its first record at any moment. */
 function rollInTime(
@@ -100,13 +118,16 @@ function rollInTime(
   return 0
 }
 
-async function factsOf({ copies }: PlannerParts, segment: Segment): Promise<SealedSegment> {
+async function factsOf({ copies }: PlannerParts, segment: Segment, place: Place): Promise<SealedSegment> {
   const { id, base, bytes, maxTimestamp, leaderEpoch, createdAtMs } = segment
   const end = segment.end as Offset
   const copy = copies.find(id)?.copy
   let cleanedTo: number = base
   // One that is not here is not fetched only to find out. The seal file of a replica that was copied says -1.
-  if (segment.sealReason === 'compaction') cleanedTo = copy?.isFlushed ? ((await sealOf(copy))?.cleanedTo ?? base) : end
+  if (segment.sealReason === 'compaction' && place === 'disk')
+    cleanedTo = copy?.isFlushed ? ((await sealOf(copy))?.cleanedTo ?? base) : end
+  // One that was compacted on a disk and uploaded afterwards is cleaned once more.
+  if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
   return {
     id,
     base,
@@ -115,6 +136,7 @@ async function factsOf({ copies }: PlannerParts, segment: Segment): Promise<Seal
     maxTimestamp,
     leaderEpoch,
     createdAtMs,
+    place,
     cleanedTo: Math.max(cleanedTo, base) as Offset,
   }
 }

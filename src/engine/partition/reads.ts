@@ -6,7 +6,7 @@ import { emptyRope, type Rope } from '../../base/rope.ts'
 import { segmentAt } from '../../chain/segment.ts'
 import type { SegmentRead } from '../../log/read.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
-import { readWithRecords } from '../compaction/compacted-reads.ts'
+import { readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
 import { isInGap, readBehindGap } from './gaps.ts'
 import { nextRecordTime, type Readable } from './next-record-time.ts'
 import { type Miss, readRemote } from './remote-reads.ts'
@@ -23,7 +23,11 @@ export class PartitionReads {
   }
 
   read(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
-    return readWithRecords(this.#state.record, request, one => this.#readOnce(one))
+    const { record, parts } = this.#state
+    const outcome = readWithRecords(record, request, one => this.#readOnce(one))
+    // Only readers of committed records name an end.
+    if (request.to === undefined || !parts.settings().compacts) return outcome
+    return watchedForReplacement(outcome, request.from, record, () => this.#state.record)
   }
 
   #readOnce(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {

@@ -8,7 +8,7 @@
 import type { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import { type ArchivedRange, isStored, type PartitionId } from '../../chain/segment.ts'
+import { type ArchivedRange, isStored, type PartitionId, writtenAs } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import type { ProducerState } from '../../log/producers.ts'
@@ -63,7 +63,7 @@ export class Archive {
   readonly #options: ArchiveOptions
   readonly #life: Lifetime
   readonly #meter: StoreMeter
-  readonly #tasks: readonly ArchiveTask[]
+  readonly #tasks: ArchiveTask[]
   readonly #timers = new Set<Timer>()
   readonly #looks = new Set<Promise<void>>()
   #named = 0
@@ -114,6 +114,11 @@ export class Archive {
     ]
   }
 
+  /** Before `start`. */
+  addTask(task: ArchiveTask): void {
+    this.#tasks.push(task)
+  }
+
   /** For a partition of this node. */
   readsOf(id: PartitionId): ArchivedReads {
     const { clock, settings, node } = this.#options
@@ -152,7 +157,8 @@ export class Archive {
     const ended = chain[last]
     // A restore may have cut off replicated segments behind the last stored one.
     const isStillStored =
-      node().metadata.partition(id)?.config.flush === 'store' || (ended?.id ?? 0) >= node().metadata.restoredFrom
+      node().metadata.partition(id)?.config.flush === 'store' ||
+      (ended === undefined ? 0 : writtenAs(ended)) >= node().metadata.restoredFrom
     const isComplete = ended !== undefined && isStored(ended) && ended.sealReason !== 'forced recovery' && isStillStored
     return producersAtEnd(archive.reverse(), ended?.end as Offset, partsOf, isComplete)
   }

@@ -1,6 +1,7 @@
 /** Which sealed segments are to be uploaded, and which of them by this node now: of each partition the oldest that the store does not have whole. */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import { isArchived, isGivenUp, isStored, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Topic } from '../api/storage.ts'
 import type { DueSegment } from './upload-shares.ts'
@@ -38,6 +39,12 @@ function awaitingUpload(partition: Partition): readonly Segment[] {
   return segments
 }
 
+/** Compacted segments go there from feature level 11 on: older programs do not expect them in the store. */
+function uploadable({ featureLevel }: Metadata, partition: Partition): readonly Segment[] {
+  const segments = awaitingUpload(partition)
+  return featureLevel >= diskless ? segments : segments.filter(({ sealReason }) => sealReason !== 'compaction')
+}
+
 /** `isReady`: it is this node's to upload, and can be now. */
 export function dueUploads(
   metadata: Metadata,
@@ -49,7 +56,7 @@ export function dueUploads(
   for (const { topic, index, partition } of uploadedPartitions(metadata, topics)) {
     const id = { topicId: topic.id, index }
     let count = 0
-    for (const segment of awaitingUpload(partition)) {
+    for (const segment of uploadable(metadata, partition)) {
       if (!isReady(id, segment.id)) continue
       if (!holdersOf(metadata, partition, segment).includes(self)) continue
       due.push({ topic: topic.name, partition: id, segment: segment.id })
@@ -63,7 +70,7 @@ export function dueUploads(
 export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSegment[] {
   const due: DueSegment[] = []
   for (const { partition } of uploadedPartitions(metadata, topics)) {
-    for (const segment of awaitingUpload(partition)) {
+    for (const segment of uploadable(metadata, partition)) {
       const bytes = segment.archive.reduce((left, { length }) => left - length, segment.bytes)
       due.push({ id: segment.id, bytes, holders: holdersOf(metadata, partition, segment) })
     }
@@ -71,10 +78,10 @@ export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSe
   return due.sort((a, b) => a.id - b.id)
 }
 
-/** Sealed, not yet whole in the store, and above the log start. A compacted one has gaps, which objects cannot say: it stays on disks. */
+/** Sealed, not yet whole in the store, and above the log start. */
 export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>, segment: Segment): boolean {
-  const { state, base, end, sealReason } = segment
-  if (sealReason === 'compaction' || isGivenUp(segment)) return false
+  const { state, base, end } = segment
+  if (isGivenUp(segment)) return false
   // Its writer uploads it. Even below the log start it holds up the journal, for the producer state at its end.
   if (isStored(segment)) return state === 'sealed' && !isArchived(segment)
   return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isArchived(segment)

@@ -176,7 +176,8 @@ export class Uploader implements ArchiveTask {
         `${topic}-${partition.index}: offsets ${from} to ${to - 1} are corrupt on this disk; the other records are uploaded, and the segment's files are kept`,
       )
     }
-    if (stored.isContradicted) {
+    // The seal file of a compacted segment lists no aborted transaction, though one may have left an empty batch.
+    if (stored.isContradicted && segment.sealReason !== 'compaction') {
       this.#problem(
         `${topic}-${partition.index}: the aborted or open transactions in the seal file of segment ${segment.id} do not match its markers; the object goes by the markers`,
       )

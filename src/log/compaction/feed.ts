@@ -1,7 +1,7 @@
 /** Brings a sealed copy's file to the thread that works on it, piece by piece; one is read while the one before is worked on. */
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { FilePiece } from '../../io/compaction.ts'
+import type { FilePiece, SealedFile } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { DiskFile } from '../../io/disk.ts'
 import { restPerLightWork, turnsOf } from '../background-pace.ts'
@@ -28,7 +28,10 @@ export interface FeedMemory {
   readonly isForScans: boolean
 }
 
-export function feedMemory(copies: readonly SegmentCopy[], compute: Pick<Compute, 'sharedPages'>): FeedMemory {
+export function feedMemory(
+  copies: readonly { readonly bytes: number }[],
+  compute: Pick<Compute, 'sharedPages'>,
+): FeedMemory {
   const isLong = copies.reduce((sum, { bytes }) => sum + bytes, 0) >= scannedBytesMin
   const pages = isLong ? (compute.sharedPages?.(2 * readBytes) ?? null) : null
   if (pages !== null) return { pieces: [pages.subarray(0, readBytes), pages.subarray(readBytes)], isForScans: true }
@@ -38,6 +41,26 @@ export function feedMemory(copies: readonly SegmentCopy[], compute: Pick<Compute
   )
   const piece = () => Buffer.from(new SharedArrayBuffer(bytes))
   return { pieces: [piece(), piece()], isForScans: false }
+}
+
+/** The same for a segment that comes from elsewhere, in stretches of any length. */
+export async function feedFrom(
+  stretches: AsyncIterable<Buffer>,
+  file: SealedFile,
+  { check, memory }: Feeding,
+  take: (piece: FilePiece) => Promise<boolean>,
+): Promise<void> {
+  const [pages] = memory.pieces
+  let position = 0
+  for await (const stretch of stretches) {
+    for (let from = 0; from < stretch.length; from += pages.length) {
+      check()
+      const bytes = pages.subarray(0, stretch.copy(pages, 0, from))
+      if (!(await take({ file, position, bytes }))) return
+      position += bytes.length
+    }
+  }
+  if (position !== file.bytes) throw new TidelogError('CORRUPT', `${file.path} is too short`)
 }
 
 /** Until the file is at its end, or `take` resolves to false. */

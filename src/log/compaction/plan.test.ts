@@ -22,6 +22,7 @@ const segments = (...facts: Facts[]): SealedSegment[] =>
     base: (i * 10) as Offset,
     end: ((i + 1) * 10) as Offset,
     bytes,
+    place: 'disk',
     maxTimestamp: nowMs - ageMs,
     leaderEpoch: epoch as LeaderEpoch,
     createdAtMs: nowMs - ageMs,

@@ -11,6 +11,12 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 
+/**
+ * Where a segment is read, and where its successor is written. `stored` and `tiered` ones stay in the object store, apart from each other. A
+ * `returning` one is only there, and its topic has left the store: it goes back to the disks, however clean it is.
+ */
+export type Place = 'disk' | 'stored' | 'tiered' | 'returning'
+
 export interface SealedSegment {
   readonly id: SegmentId
   readonly base: Offset
@@ -22,6 +28,7 @@ export interface SealedSegment {
   readonly createdAtMs: number
   /** Below this an earlier round has cleaned it; its base where none has. */
   readonly cleanedTo: Offset
+  readonly place: Place
 }
 
 export interface CompactionRules {
@@ -53,7 +60,8 @@ export function planOf(
   const mayClean = ({ end, maxTimestamp, createdAtMs }: SealedSegment) =>
     end <= stableEnd &&
     (rules.minLagMs === 0 || (maxTimestamp < 0 ? createdAtMs : maxTimestamp) <= nowMs - rules.minLagMs)
-  const isOverdue = ({ createdAtMs }: SealedSegment) => nowMs - createdAtMs > rules.maxLagMs
+  const isOverdue = ({ createdAtMs, place }: SealedSegment) =>
+    place === 'returning' || nowMs - createdAtMs > rules.maxLagMs
   const last = sealed.at(-1)
   const old = last !== undefined && isOverdue(last) ? sealed : sealed.slice(0, -1)
   const count = old.findIndex(segment => !mayClean(segment))
@@ -63,7 +71,8 @@ export function planOf(
   if (firstDirty === undefined) return null
   const bytes = bytesOf(segments)
   const dirtyRatio = bytesOf(segments.slice(cleanCount)) / Math.max(bytes, 1)
-  const isDue = dirtyRatio > rules.minDirtyRatio || isOverdue(firstDirty)
+  const isDue =
+    dirtyRatio > rules.minDirtyRatio || isOverdue(firstDirty) || segments.some(({ place }) => place === 'returning')
   const newest = segments.length === sealed.length ? (last ?? null) : null
   return { segments, dirtyFrom: firstDirty.cleanedTo, dirtyRatio, isDue, newest }
 }
@@ -71,7 +80,7 @@ export function planOf(
 /** A segment counts its offsets in 32 bits, as Kafka's do. */
 const offsetsMax = 0x7fff_ffff
 
-/** Neighbours that become one segment: of one leader epoch, and together no larger than a segment should be. */
+/** Neighbours that become one segment: of one leader epoch and one place, and together no larger than a segment should be. */
 export function groupsOf(segments: readonly SealedSegment[], segmentBytes: number): SealedSegment[][] {
   const groups: SealedSegment[][] = []
   let bytes = 0
@@ -82,6 +91,7 @@ export function groupsOf(segments: readonly SealedSegment[], segmentBytes: numbe
       first !== undefined &&
       group?.at(-1)?.end === segment.base &&
       first.leaderEpoch === segment.leaderEpoch &&
+      first.place === segment.place &&
       bytes + segment.bytes <= segmentBytes &&
       segment.end - first.base <= offsetsMax
     if (fits) group?.push(segment)

@@ -8,13 +8,21 @@ import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { mayDeleteByAge } from '../../io/clock.ts'
-import type { AbortedTransaction, Gone, LastOfProducer, NewSegmentEnd, Remote, RoundWork } from '../../io/compaction.ts'
+import type {
+  AbortedTransaction,
+  FilePiece,
+  Gone,
+  LastOfProducer,
+  NewSegmentEnd,
+  Remote,
+  RoundWork,
+} from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { turnsOf } from '../background-pace.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SealBody } from '../seal-file.ts'
 import type { SegmentCopy } from '../segment-copy.ts'
-import { type Feeding, feed, feedMemory } from './feed.ts'
+import { type Feeding, feed, feedFrom, feedMemory } from './feed.ts'
 import { type NewSegment, NewSegmentFile } from './new-segment.ts'
 import { groupsOf, type Plan, type SealedSegment } from './plan.ts'
 import type { Inherited } from './segment-draft.ts'
@@ -38,12 +46,29 @@ export interface RoundParts {
   readonly replace: (made: Made) => Promise<boolean>
   /** Removes what was written of a segment that is not wanted. */
   readonly discard: (segment: Pick<NewSegment, 'id' | 'base'>) => Promise<void>
+  /** Null where all segments of the plan are on the disk. */
+  readonly store: RoundStore | null
+}
+
+/** For the segments whose place is not the disk. */
+export interface RoundStore {
+  batchesOf(segment: SealedSegment): AsyncIterable<Buffer>
+  /** Of segments that were read, for a seal file. */
+  inheritedBy(group: readonly SealedSegment[]): Promise<Omit<Inherited, 'cleanedTo'>>
+  /** A new segment in the object store. `end` is called in any case. */
+  begin(group: readonly SealedSegment[]): {
+    add(batches: Uint8Array): Promise<void>
+    /** As `RoundParts.replace`. */
+    replace(cleanedTo: Offset): Promise<boolean>
+    end(): Promise<void>
+  }
 }
 
 /** One segment in the place of several. */
 export interface Made extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTimestamp' | 'checksum'> {
   readonly old: readonly SegmentId[]
   readonly gone: Gone
+  readonly cleanedTo: Offset
 }
 
 /** How much went, in all. */
@@ -59,8 +84,9 @@ export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { 
   const feeding = {
     log,
     check,
+    store: parts.store,
     memory: feedMemory(
-      segments.map(one => copyOf(log, one)),
+      segments.map(one => (one.place === 'disk' ? copyOf(log, one) : one)),
       compute,
     ),
   }
@@ -84,12 +110,12 @@ export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { 
 async function mapNewest(
   dirty: readonly SealedSegment[],
   work: Remote<RoundWork<Inherited>>,
-  feeding: Feeding,
+  feeding: Sources,
 ): Promise<Offset> {
   const turns = turnsOf(feeding.log.store)
   let full: Offset | null = null
   for (const segment of dirty) {
-    await feed(copyOf(feeding.log, segment), feeding, async piece => {
+    await feedSegment(segment, feeding, async piece => {
       full = await turns.think(() => work.noteKeys(piece))
       return full === null
     })
@@ -98,9 +124,29 @@ async function mapNewest(
   return dirty.at(-1)?.end as Offset
 }
 
+interface Sources extends Feeding {
+  readonly store: RoundStore | null
+}
+
+function feedSegment(
+  segment: SealedSegment,
+  sources: Sources,
+  take: (piece: FilePiece) => Promise<boolean>,
+): Promise<void> {
+  const { id, base, end, leaderEpoch, bytes, place } = segment
+  if (place === 'disk') return feed(copyOf(sources.log, segment), sources, take)
+  const file = { path: `segment ${id} in the object store`, base, end, leaderEpoch, bytes }
+  return feedFrom(storeOf(sources).batchesOf(segment), file, sources, take)
+}
+
+function storeOf({ store }: Sources): RoundStore {
+  invariant(store !== null, 'a round with segments in the object store has one')
+  return store
+}
+
 interface Making {
   readonly work: Remote<RoundWork<Inherited>>
-  readonly feeding: Feeding
+  readonly feeding: Sources
   readonly mappedEnd: Offset
 }
 
@@ -117,15 +163,62 @@ async function cleanAll(
   )
   if (newest !== null && reached.at(-1) === newest) groups.push([newest])
   for (const group of groups) {
-    const made = await makeOne(group, making, parts)
-    if (made === null) continue
-    if (!(await parts.replace(made))) break
+    const staysInStore = group.some(({ place }) => place === 'stored' || place === 'tiered')
+    const gone = await (staysInStore ? replaceInStore : replaceOnDisk)(group, making, parts)
+    if (gone === 'clean') continue
+    if (gone === 'refused') break
     total.segments += group.length
-    total.records += made.gone.records
-    total.bytes += made.gone.bytes
+    total.records += gone.records
+    total.bytes += gone.bytes
   }
   return total
 }
+
+type Replaced = Gone | 'clean' | 'refused'
+
+async function replaceOnDisk(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Replaced> {
+  const made = await makeOne(group, making, parts)
+  if (made === null) return 'clean'
+  return (await parts.replace(made)) ? made.gone : 'refused'
+}
+
+async function replaceInStore(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Replaced> {
+  const { base, leaderEpoch } = group[0] as SealedSegment
+  const { end } = group.at(-1) as SealedSegment
+  const target = storeOf(making.feeding).begin(group)
+  try {
+    await making.work.startSegment({ id: 0, base, end, leaderEpoch, indexIntervalBytes: parts.indexIntervalBytes })
+    await cleanInto(target, group, making)
+    const cleanedTo = Math.min(making.mappedEnd, end) as Offset
+    // Its objects have directories, and the seal is not used.
+    const unsealed = { producers: [], producersAtBase: null, knowsProducers: false, timesSettled: false, cleanedTo }
+    const { rest, gone } = await making.work.endSegment(unsealed)
+    if (gone === null && isCleanAlone(group)) return 'clean'
+    await target.add(rest)
+    return (await target.replace(cleanedTo)) ? (gone ?? nothingGone) : 'refused'
+  } finally {
+    await target.end()
+  }
+}
+
+async function cleanInto(
+  target: { add(bytes: Uint8Array): Promise<void> },
+  group: readonly SealedSegment[],
+  { work, feeding }: Making,
+): Promise<void> {
+  for (const segment of group) {
+    await feedSegment(segment, feeding, async piece => {
+      const bytes = await turnsOf(feeding.log.store).think(() => work.clean(piece))
+      if (bytes.length > 0) await target.add(bytes)
+      return true
+    })
+  }
+}
+
+const nothingGone: Gone = { records: 0, bytes: 0 }
+
+const isCleanAlone = (group: readonly SealedSegment[]) =>
+  group.length === 1 && group.every(({ cleanedTo, end }) => cleanedTo >= end)
 
 /** Null where the one segment of the group is clean, and stays. */
 async function makeOne(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Made | null> {
@@ -136,18 +229,16 @@ async function makeOne(group: readonly SealedSegment[], making: Making, parts: R
   const segment: NewSegment = { id: await parts.takeId(), base, end: last.end, leaderEpoch }
   const file = new NewSegmentFile(log.store, log.folder, segment)
   try {
-    const copies = group.map(one => copyOf(log, one))
+    const copies = first.place === 'disk' ? group.map(one => copyOf(log, one)) : null
     await making.work.startSegment({ ...segment, indexIntervalBytes })
-    for (const copy of copies) {
-      await feed(copy, making.feeding, async piece => {
-        const bytes = await turnsOf(log.store).think(() => making.work.clean(piece))
-        if (bytes.length > 0) await file.add(bytes)
-        return true
-      })
-    }
-    const inherited = await inheritedBy(copies, Math.min(making.mappedEnd, last.end) as Offset)
+    await cleanInto(file, group, making)
+    const cleanedTo = Math.min(making.mappedEnd, last.end) as Offset
+    const inherited =
+      copies === null
+        ? { ...(await storeOf(making.feeding).inheritedBy(group)), cleanedTo }
+        : await inheritedBy(copies, cleanedTo)
     const { rest, seal, gone, bytes, maxTimestamp, checksum } = await making.work.endSegment(inherited)
-    if (gone === null && group.length === 1 && first.cleanedTo >= first.end) {
+    if (gone === null && isCleanAlone(group)) {
       await file.settle()
       await parts.discard(segment)
       return null
@@ -155,7 +246,7 @@ async function makeOne(group: readonly SealedSegment[], making: Making, parts: R
     await file.add(rest)
     await file.finish(seal)
     const old = group.map(({ id }) => id)
-    return { ...segment, bytes, maxTimestamp, checksum, old, gone: gone ?? { records: 0, bytes: 0 } }
+    return { ...segment, bytes, maxTimestamp, checksum, old, cleanedTo, gone: gone ?? nothingGone }
   } catch (error) {
     await file.settle()
     await parts.discard(segment).catch(() => {})
@@ -180,7 +271,8 @@ async function recordsIn(log: PartitionLog, segments: readonly SealedSegment[]):
   let records = 0
   for (const segment of segments) {
     // There are no more than offsets.
-    records += (await sealOf(copyOf(log, segment)))?.records ?? segment.end - segment.base
+    const seal = segment.place === 'disk' ? await sealOf(copyOf(log, segment)) : null
+    records += seal?.records ?? segment.end - segment.base
   }
   return records
 }

@@ -131,6 +131,7 @@ export class Table implements Feature {
       if (life === null || engine === null || store?.isReady !== true) continue
       return {
         store,
+        era: engine.node.metadata.era,
         get version() {
           return engine.node.metadata.partition({ topicId: store.topicId, index: 0 })?.version ?? 0
         },

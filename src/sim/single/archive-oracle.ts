@@ -84,7 +84,8 @@ export class ArchiveOracle {
     this.#checkNamed(metadata, 'a record')
     if (newest !== null) this.#checkNamed(newest, 'the newest copy of the metadata')
     if (this.heir !== null) this.#checkNamed(this.heir, 'who restored the cluster')
-    for (const { segment, name } of segmentsOf(metadata)) {
+    for (const named of segmentsOf(metadata)) {
+      const { segment, name } = named
       const covered = archivedEnd(segment)
       if (covered < (this.#covered.get(segment.id) ?? 0))
         this.#world.broken('covered less', `${name} ends at ${covered}`)
@@ -97,15 +98,21 @@ export class ArchiveOracle {
         // Its cache copy may go at any time: the journal has its records until a stored trim says otherwise.
         !isStored(segment) &&
         !this.#restored.has(segment.id)
-      if (isReleased) this.#checkReleased(segment, name, newest)
+      if (isReleased) this.#checkReleased(named, newest)
     }
   }
 
-  #checkReleased(segment: Segment, name: string, newest: Metadata | null): void {
+  #checkReleased({ segment, name, partition }: Named, newest: Metadata | null): void {
     this.#world.count('looks at released segments')
     if (!isArchived(segment)) this.#world.broken('last copy', `${name} has no copy and is not archived whole`)
-    const told = newest === null ? undefined : segmentsOf(newest).find(one => one.segment.id === segment.id)
-    if (told === undefined || !isArchived(told.segment)) {
+    // The stored metadata may still have the segments that a rewrite has replaced.
+    const isPart = (one: Named) =>
+      one.partition === partition &&
+      one.segment.base < (segment.end ?? 0) &&
+      (one.segment.end ?? Infinity) > segment.base
+    const isMeant = (one: Named) => (segment.originId === undefined ? one.segment.id === segment.id : isPart(one))
+    const told = newest === null ? [] : segmentsOf(newest).filter(isMeant)
+    if (told.length === 0 || !told.every(one => isArchived(one.segment))) {
       this.#world.broken('last copy', `${name} has no copy, and no copy of the metadata says that the store has it`)
     }
   }

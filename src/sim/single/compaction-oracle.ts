@@ -26,6 +26,8 @@ export interface TableLeader {
   readonly store: PartitionStore
   /** Of the partition's record, as this node knows it. */
   readonly version: number
+  /** Rises with a restore from the object store, which may undo the newest rounds. Left out where there is none. */
+  readonly era?: number
   /** Null where no answer came: the node is gone, or says that it does not lead. */
   ask<T>(request: () => Promise<T> | T): Promise<{ readonly value: T } | null>
 }
@@ -65,6 +67,7 @@ export class CompactionOracle {
   readonly #sent: Sent[] = []
   /** Offsets at which nothing was any more, and the version of the partition's record then. */
   readonly #gone = new Map<number, number>()
+  #era = 0
   isStopping = false
 
   constructor(ground: TableGround, plan: CompactionPlan) {
@@ -142,7 +145,10 @@ export class CompactionOracle {
     }
     ground.count('compaction: looks')
     this.#compare(acknowledged, found, end)
-    this.#checkGone(acknowledged, found, end, [version, leader.version])
+    const { era = 0 } = leader
+    if (era > this.#era) this.#gone.clear()
+    this.#era = Math.max(this.#era, era)
+    if (era === this.#era) this.#checkGone(acknowledged, found, end, [version, leader.version])
   }
 
   #take(bytes: Buffer, from: number, found: Found[]): number {

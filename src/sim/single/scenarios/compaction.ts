@@ -1,4 +1,6 @@
 import type { Prng } from '../../../base/prng.ts'
+import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { ArchiveOracle } from '../archive-oracle.ts'
 import { CompactionOracle, type CompactionPlan, type TableGround } from '../compaction-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import type { World } from '../world.ts'
@@ -49,6 +51,30 @@ export const compaction: Scenario = {
       if (how === 'power') world.losePower()
       else await simulation.stop()
     }
+  },
+}
+
+export const storedCompaction: Scenario = {
+  ...compaction,
+  name: 'stored-compaction',
+  title: 'The same with a stored topic: its segments are compacted and merged in the object store.',
+  overrides: prng => {
+    const { tuning, ...rest } = compaction.overrides?.(prng) ?? {}
+    const often = { taskIntervalMs: 20, metadataMs: 50, ackMs: 5, sharedMs: 200, rollMs: prng.pick([-1, 20]) }
+    const archive = {
+      ...archiveSettings,
+      ...often,
+      objectBytes: prng.pick([500, 1 << 20]),
+      scrubMs: Number.POSITIVE_INFINITY,
+    }
+    return { ...rest, tuning: { ...tuning, archive, isStoredByDefault: true } }
+  },
+  run: simulation => {
+    const { world } = simulation
+    world.useStore()
+    if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
+    new ArchiveOracle(world).watch(20)
+    return compaction.run(simulation)
   },
 }
 

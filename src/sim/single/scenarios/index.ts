@@ -3,7 +3,7 @@
 import type { Scenario } from '../simulation.ts'
 import { archive } from './archive.ts'
 import { backup } from './backup.ts'
-import { compaction } from './compaction.ts'
+import { compaction, storedCompaction } from './compaction.ts'
 import { kills, powerLosses } from './crashes.ts'
 import { emptiedStore } from './emptied-store.ts'
 import { failedSync } from './failed-sync.ts'
@@ -40,4 +40,5 @@ export const scenarios: readonly Scenario[] = [
   emptiedStore,
   oldNode,
   stored,
+  storedCompaction,
 ]

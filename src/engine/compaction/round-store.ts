@@ -1,0 +1,48 @@
+/** The object store's part in a round of compaction: segments are read from it, and written to it, without touching a disk. */
+import { TidelogError } from '../../base/errors.ts'
+import type { SegmentId } from '../../base/ids.ts'
+import type { Partition, PartitionId } from '../../chain/segment.ts'
+import { diskless } from '../../cluster/commands.ts'
+import type { Plan } from '../../log/compaction/plan.ts'
+import type { RoundStore } from '../../log/compaction/round.ts'
+import { raiseLevel } from '../api/propose-at-level.ts'
+import { Rewrite, type RewriteParts, rewriteStore } from '../rewriting/rewrite.ts'
+import { StoreReads } from '../rewriting/store-reads.ts'
+
+const storedMsMax = 10_000
+
+/** Null where the round has nothing to do with the store. `isWanted`: whether these segments may still be replaced. */
+export async function roundStoreOf(
+  parts: RewriteParts | null,
+  partition: PartitionId,
+  { segments }: Plan,
+  isWanted: (record: Partition, old: readonly SegmentId[]) => boolean,
+): Promise<RoundStore | null> {
+  if (segments.every(({ place }) => place === 'disk')) return null
+  if (parts === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
+  const { node, life, settings } = parts
+  const refusal = await life.within(() => raiseLevel(node(), diskless))
+  if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
+  // As for local retention: replicas go only when a restore would know where else the records are.
+  if (segments.some(({ place }) => place === 'tiered'))
+    await life.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
+  const reads = new StoreReads(parts, rewriteStore(parts), partition)
+  return {
+    batchesOf: ({ id }) => reads.batchesOf(id),
+    async inheritedBy(group) {
+      const producers = await reads.producersAtEnd(group.at(-1)!.id)
+      const timesSettled = reads.areTimesSettled(group.map(({ id }) => id))
+      return { producers, producersAtBase: null, knowsProducers: true, timesSettled }
+    },
+    begin(group) {
+      const rewrite = new Rewrite(parts, { partition, segments: group, objectBytes: settings.objectBytes, reads })
+      const old = group.map(({ id }) => id)
+      return {
+        // The round uses that memory again.
+        add: batches => rewrite.add(Buffer.from(batches)),
+        replace: cleanedTo => rewrite.replace(cleanedTo, record => isWanted(record, old)),
+        end: () => rewrite.end(),
+      }
+    },
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Rewrites runs of small stored segments, and those that a takeover has left in shared objects, into objects of their own
+ * (`merge-policy.ts`). Each partition's leader does it, for a few partitions at a time. Every batch stays as it is.
+ */
+import { InvariantViolation } from '../../base/invariant.ts'
+import { sideBySide } from '../../base/side-by-side.ts'
+import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
+import { diskless } from '../../cluster/commands.ts'
+import type { TopicSettings } from '../../config/topic-settings.ts'
+import { isStoreError } from '../../io/object-store.ts'
+import { StepMeter } from '../../io/steps.ts'
+import { Unwanted } from '../../log/compaction/round.ts'
+import { isOfObject } from '../../objects/directory.ts'
+import type { PartitionStore, Topic } from '../api/storage.ts'
+import { isClosed } from '../tiering/lifetime.ts'
+import { type ArchiveTask, isAsBefore } from '../tiering/parts.ts'
+import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
+import { Rewrite, type RewriteParts, rewriteStore } from './rewrite.ts'
+import { StoreReads } from './store-reads.ts'
+
+/** Each has one request under way and one object in memory. Uploads share the same eight connections. */
+const partitionsAtOnce = 4
+const failedAgainMs = 60_000
+const damagedAgainMs = 3_600_000
+
+interface Due {
+  readonly topic: Topic
+  readonly partition: PartitionStore
+}
+
+export class Merger implements ArchiveTask {
+  readonly name = 'merging segments in the object store'
+  readonly #parts: RewriteParts
+  readonly #settingsOf: (topic: Topic) => TopicSettings
+  /** Records in which nothing is due under these settings, however much time passes. */
+  readonly #settled = new WeakMap<Partition, TopicSettings>()
+  readonly #postponed = new WeakMap<PartitionStore, number>()
+  #isStoreAway = false
+
+  /** `settingsOf`: as configured. The topic's own settings have the short `segment.ms` with which its segments reach the store. */
+  constructor(parts: RewriteParts, settingsOf: (topic: Topic) => TopicSettings) {
+    this.#parts = parts
+    this.#settingsOf = settingsOf
+  }
+
+  async look(): Promise<void> {
+    const { node, topics, life } = this.#parts
+    if (node().metadata.featureLevel < diskless) return
+    const meter = new StepMeter()
+    const due: Due[] = []
+    for (const topic of topics()) {
+      for (const partition of topic.partitions) {
+        if (this.#runOf({ topic, partition }) !== null) due.push({ topic, partition })
+        if (meter.isFullWith(1)) await life.sleep(0)
+      }
+    }
+    this.#isStoreAway = false
+    await sideBySide(partitionsAtOnce, due, one => this.#mergeAll(one))
+  }
+
+  #runOf({ topic, partition }: Due): readonly Segment[] | null {
+    const { node, clock, isOpen } = this.#parts
+    if (!knowsProducers(partition) || !isOpen()) return null
+    const record = node().metadata.partition(partition)
+    if (record === null || this.#settled.get(record) === topic.settings) return null
+    if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
+    const run = nextMerge(record, mergeRulesOf(this.#settingsOf(topic)))
+    if (run === null) this.#settled.set(record, topic.settings)
+    return run
+  }
+
+  async #mergeAll(due: Due): Promise<void> {
+    const { clock, report } = this.#parts
+    try {
+      for (let run = this.#runOf(due); run !== null && !this.#isStoreAway; run = this.#runOf(due)) {
+        if (!(await this.#merge(due, run))) return
+      }
+    } catch (error) {
+      if (error instanceof Unwanted) return
+      if (isClosed(error) || error instanceof InvariantViolation || !(error instanceof Error)) throw error
+      // That is told of elsewhere, and the next look tries again.
+      if (isStoreError(error)) {
+        this.#isStoreAway = true
+        return
+      }
+      this.#postponed.set(due.partition, clock.monotonicMs() + (isOfObject(error) ? damagedAgainMs : failedAgainMs))
+      const what = `segments of ${due.topic.name}-${due.partition.index} were not merged: ${error.message}`
+      report({ event: 'archive problem', what })
+    }
+  }
+
+  async #merge({ topic, partition }: Due, segments: readonly Segment[]): Promise<boolean> {
+    const parts = this.#parts
+    const id: PartitionId = { topicId: topic.id, index: partition.index }
+    const reads = new StoreReads(parts, rewriteStore(parts), id)
+    const objectBytes = Math.min(parts.settings.objectBytes, mergedBytesMax)
+    const rewrite = new Rewrite(parts, { partition: id, segments, objectBytes, reads })
+    try {
+      for (const segment of segments)
+        for await (const batches of reads.batchesOf(segment.id)) await rewrite.add(batches)
+      return await rewrite.replace(null, () => knowsProducers(partition) && isAsBefore(parts, topic))
+    } finally {
+      await rewrite.end()
+    }
+  }
+}
+
+/** Until then a new leader asks for the producers by the id of the newest sealed segment. */
+const knowsProducers = (partition: PartitionStore) => partition.isReady && partition.lastStableOffset !== null

@@ -1,0 +1,171 @@
+/**
+ * One new segment in the object store, for compaction and for the merger:
+ *
+ *     batches ──► objects, each put and read back ──► rewriteSealed ──► the old objects are condemned (`tiering/cleaner.ts`)
+ *
+ * Until the command nothing has changed for anybody. One object is in memory at a time, and nothing is on a disk.
+ */
+import { crc32c } from '../../base/crc32c.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { invariant } from '../../base/invariant.ts'
+import type { ArchivedRange, Partition, PartitionId, Segment } from '../../chain/segment.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { hasBody } from '../../objects/journal/shared-object.ts'
+import { type ObjectName, partitionObjectKey, partitionRef } from '../../objects/keys.ts'
+import { type KnownAtEnd, PartitionObjectWriter, rangeOf } from '../../objects/object-format.ts'
+import type { Pace } from '../../objects/pace.ts'
+import { askAgain } from '../../objects/retry.ts'
+import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
+import { type ArchiveParts, decided } from '../tiering/parts.ts'
+import type { StoreReads } from './store-reads.ts'
+
+export interface RewriteParts extends ArchiveParts {
+  /** This cluster may put objects into the store. */
+  readonly isOpen: () => boolean
+  readonly pace: Pace
+}
+
+export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
+
+/** A rewrite can be done later, and other work may wait behind it: it does not sit out an outage. */
+const retryMsMax = 2000
+/** Before the record is looked at again that others have changed. */
+const staleMs = 50
+/** Of `add`, so that the event loop is held for a millisecond or so. */
+const batchesPerTurn = 2000
+
+export function rewriteStore({ storeFor, life }: ArchiveParts): RewriteStore {
+  const store = storeFor('upload')
+  const ask = <T>(request: () => Promise<T>) =>
+    askAgain(
+      () => life.within(request),
+      (waitMs, error) => (waitMs > retryMsMax ? Promise.reject(error) : life.sleep(waitMs)),
+    )
+  return {
+    get: (...args) => ask(() => store.get(...args)),
+    put: (...args) => ask(() => store.put(...args)),
+    remove: (...args) => ask(() => store.remove(...args)),
+  }
+}
+
+export interface Run {
+  readonly partition: PartitionId
+  readonly segments: readonly Pick<Segment, 'id' | 'base' | 'leaderEpoch' | 'maxTimestamp'>[]
+  readonly objectBytes: number
+  /** The segments are read through this. */
+  readonly reads: StoreReads
+}
+
+export class Rewrite {
+  readonly #parts: RewriteParts
+  readonly #store: RewriteStore
+  readonly #run: Run
+  readonly #old: readonly SegmentId[]
+  readonly #archive: ArchivedRange[] = []
+  /** Of objects that no command names, and none that is still on its way. */
+  #unnamed: string[] = []
+  #name: ObjectName
+  #writer: PartitionObjectWriter
+  #bytes = 0
+  #checksum = 0
+  #maxTimestamp = -1
+
+  constructor(parts: RewriteParts, run: Run) {
+    this.#parts = parts
+    this.#store = rewriteStore(parts)
+    this.#run = run
+    this.#old = run.segments.map(({ id }) => id)
+    this.#name = parts.nextMendingName()
+    this.#writer = this.#writerAt(run.segments[0]!.base)
+  }
+
+  /** Whole batches that go on where the last ones ended. Their memory is kept. */
+  async add(batches: Buffer): Promise<void> {
+    for (let from = 0; from < batches.length; ) {
+      if (this.#writer.bytes >= this.#run.objectBytes) await this.#put(null)
+      const room = this.#run.objectBytes - this.#writer.bytes
+      let at = from
+      for (let count = 0; at < batches.length && at - from < room && count < batchesPerTurn; count++) {
+        this.#checksum = crc32c(batches.subarray(at, at + batchUnsummedBytes), this.#checksum)
+        at += readBatchHeader(batches, at).bytes
+      }
+      this.#writer.add(batches.subarray(from, at), 0)
+      from = at
+      if (from < batches.length) await this.#parts.life.sleep(0)
+    }
+    this.#bytes += batches.length
+    await this.#parts.pace.take(batches.length)
+  }
+
+  /**
+   * Puts the new segment in the place of the old ones; false where it did not come to that. `cleanedTo` is null for a merge. `isWanted` is
+   * asked about each version of the record for which the command is proposed.
+   */
+  async replace(cleanedTo: Offset | null, isWanted: (record: Partition) => boolean): Promise<boolean> {
+    const { node, life } = this.#parts
+    const { partition: id, reads, segments } = this.#run
+    const old = this.#old
+    await this.#put({ producers: await reads.producersAtEnd(old.at(-1)!), isAll: true })
+    const stated = cleanedTo === null ? segments.map(one => one.maxTimestamp) : []
+    // A checksum of 0 stands for one that is not known.
+    const facts = { bytes: this.#bytes, checksum: this.#checksum || 1, archive: this.#archive, replicas: [] }
+    const made = { ...facts, maxTimestamp: Math.max(this.#maxTimestamp, ...stated), cleanedTo: cleanedTo ?? notCleaned }
+    const keys = this.#unnamed
+    let proposed = -1
+    for (; ; await life.sleep(staleMs)) {
+      const record = node().metadata.partition(id)
+      if (record === null) return false
+      if (record.chain.some(({ archive }) => archive[0]?.object === this.#archive[0]?.object)) return true
+      const areThere = old.map(one => record.chain.some(other => other.id === one && other.state === 'sealed'))
+      // A command is for one version of the record. One that was applied has left none of the old segments.
+      if (record.version > proposed && areThere.includes(true)) this.#unnamed = keys
+      if (areThere.includes(false) || !isWanted(record)) return false
+      this.#unnamed = []
+      proposed = record.version
+      const { nodeId, diskId, incarnation } = node().peer
+      const about = { topicId: id.topicId, partition: id.index, version: proposed, old, id: 0 as SegmentId }
+      const proposer = { nodeId, diskId, incarnation }
+      const outcome = await decided(this.#parts, { do: 'rewriteSealed', ...about, proposer, ...made })
+      if (outcome?.ok === true) return true
+      if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
+      if (node().metadata.nodes.get(nodeId)?.incarnation !== incarnation) return false
+    }
+  }
+
+  /** To be called in any case. Deletes what was put in vain; the sweep finds the rest once this node has started again. */
+  async end(): Promise<void> {
+    const keys = this.#unnamed.splice(0)
+    if (keys.length > 0 && this.#parts.isOpen()) await this.#store.remove(keys).catch(() => {})
+  }
+
+  /** `known`: at the segment's end, for its last object. */
+  async #put(known: KnownAtEnd | null): Promise<void> {
+    const { clusterId, nextMendingName, isOpen } = this.#parts
+    const { partition, reads } = this.#run
+    const writer = this.#writer
+    const transactions = writer.scan.found
+    invariant(transactions !== null, 'a rewritten segment has no holes')
+    const { body, crc32c, part } = writer.finish(known, reads.areTimesSettled(this.#old), transactions)
+    const object = partitionRef(this.#name)
+    const key = partitionObjectKey({ clusterId, partition, base: part.base, object })
+    if (!isOpen()) throw new TidelogError('OVERLOADED', 'this node does not write to the object store at the moment')
+    this.#unnamed.push(key)
+    await this.#store.put(key, body, crc32c, false)
+    if (!(await hasBody(this.#store, key, body)))
+      throw new TidelogError('STORE_UNKNOWN', `${key} differs when it is read back from the object store`)
+    this.#archive.push(rangeOf(object, part))
+    this.#maxTimestamp = Math.max(this.#maxTimestamp, part.maxTimestamp)
+    this.#name = nextMendingName()
+    this.#writer = this.#writerAt(part.end)
+  }
+
+  /** Its directory names no segment, so that a restore never takes it for an upload: it counts only where the metadata names it. */
+  #writerAt(base: Offset): PartitionObjectWriter {
+    const { partition, segments } = this.#run
+    const about = { partition, id: 0 as SegmentId, leaderEpoch: segments[0]!.leaderEpoch, base }
+    return new PartitionObjectWriter(this.#parts.clusterId, this.#name, about)
+  }
+}
+
+const notCleaned = -1 as Offset

@@ -1,0 +1,133 @@
+/** Reads whole segments of one partition out of the object store, for a rewrite. It goes past the block cache, which is for consumers. */
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import { NewestMap } from '../../base/newest-map.ts'
+import { flattenRope, sliceRope } from '../../base/rope.ts'
+import { type ArchivedRange, archivedBytes, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
+import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
+import { Unwanted } from '../../log/compaction/round.ts'
+import type { ProducerState } from '../../log/producers.ts'
+import { isOfObject, loadParts } from '../../objects/directory.ts'
+import { partitionObjectKey } from '../../objects/keys.ts'
+import type { ObjectPart } from '../../objects/object-format.ts'
+import { archivedPart, isSoundBlock } from '../../objects/object-part.ts'
+import { completePart, endTimesOf, piecesOf } from '../../objects/part-scans.ts'
+import { producersAtEnd } from '../../objects/producers-at-end.ts'
+import type { ArchiveParts } from '../tiering/parts.ts'
+
+type Answer = Awaited<ReturnType<ObjectStore['get']>>
+
+/** A takeover gives a segment 65 ranges or so. */
+const directoriesMax = 128
+/** A store may damage a response. */
+const readsMax = 3
+
+export class StoreReads {
+  readonly #parts: Pick<ArchiveParts, 'clusterId' | 'node'>
+  readonly #store: Pick<ObjectStore, 'get'>
+  readonly #id: PartitionId
+  readonly #directories = new NewestMap<string, ObjectPart>(directoriesMax)
+  readonly #unsettled = new Set<SegmentId>()
+  /** The end of the object whose directory was fetched last. Of a small object that is all of it, and saves a request. */
+  #tail: (Answer & { readonly key: string }) | null = null
+
+  constructor(parts: Pick<ArchiveParts, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
+    this.#parts = parts
+    this.#store = store
+    this.#id = id
+  }
+
+  /** Checked batches, in order. Rejects with CORRUPT where any are lost, and with `Unwanted` where the segment is gone. */
+  async *batchesOf(id: SegmentId): AsyncGenerator<Buffer> {
+    const segment = this.#segment(id)
+    if (archivedBytes(segment) !== segment.bytes) throw lacking(segment)
+    for (const range of segment.archive) {
+      const part = archivedPart(this.#keyOf(range), await this.#again(id, () => this.#partOf(range)))
+      if (part.hasHoles) throw lacking(segment)
+      if (!part.timesSettled) this.#unsettled.add(id)
+      for (const blocks of piecesOf(part.blocks)) {
+        const from = blocks[0]!.position
+        const length = blocks.at(-1)!.position + blocks.at(-1)!.length - from
+        yield await this.#again(id, async () => {
+          const bytes = flattenRope((await this.#get(part.key, { from, length })).bytes)
+          const isSound = blocks.every(block =>
+            isSoundBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
+          )
+          if (!isSound) throw new TidelogError('CORRUPT', `the object ${part.key} is corrupt behind byte ${from}`)
+          return bytes
+        })
+      }
+    }
+  }
+
+  /** Of segments that were read: whether all their batches state their highest timestamps. */
+  areTimesSettled(ids: readonly SegmentId[]): boolean {
+    return !ids.some(id => this.#unsettled.has(id))
+  }
+
+  /** All that the partition knew at the segment's end. The new segment must say the same, as the next leader may go on from it. */
+  async producersAtEnd(id: SegmentId): Promise<ProducerState[]> {
+    const segment = this.#segment(id)
+    const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
+    const archive = chain.slice(0, chain.indexOf(segment) + 1).flatMap(one => one.archive)
+    const endedMs = endTimesOf(chain)
+    const partsOf = async (range: ArchivedRange) => {
+      const part = await this.#again(id, () => this.#partOf(range))
+      return [await completePart(this.#store, this.#keyOf(range), part, endedMs.get(range.end) ?? null)]
+    }
+    const isComplete = isStored(segment) && segment.sealReason !== 'forced recovery'
+    return producersAtEnd(archive.reverse(), segment.end as Offset, partsOf, isComplete)
+  }
+
+  #segment(id: SegmentId): Segment {
+    const chain = this.#parts.node().metadata.partition(this.#id)?.chain
+    const segment = chain?.find(one => one.id === id)
+    if (segment?.state !== 'sealed') throw new Unwanted()
+    return segment
+  }
+
+  #keyOf({ base, object }: ArchivedRange): string {
+    return partitionObjectKey({ clusterId: this.#parts.clusterId, partition: this.#id, base, object })
+  }
+
+  async #partOf(range: ArchivedRange): Promise<ObjectPart> {
+    const key = this.#keyOf(range)
+    const name = `${key}@${range.position}`
+    const known = this.#directories.get(name)
+    if (known !== undefined) return known
+    const parts = await loadParts({ get: (key, range) => this.#get(key, range) }, key, range)
+    const part = parts.find(({ base, end, crc }) => base === range.base && end === range.end && crc === range.crc)
+    if (part === undefined) throw new TidelogError('CORRUPT', `the offsets of ${key} do not match the metadata`)
+    this.#directories.set(name, part)
+    return part
+  }
+
+  async #get(key: string, range: ObjectRange): Promise<Answer> {
+    const tail = this.#tail
+    if ('from' in range && tail?.key === key) {
+      const at = range.from - (tail.size - tail.bytes.length)
+      const isInTail = at >= 0 && at + range.length <= tail.bytes.length
+      if (isInTail) return { ...tail, bytes: sliceRope(tail.bytes, at, at + range.length) }
+    }
+    const answer = await this.#store.get(key, range)
+    if ('last' in range) this.#tail = { ...answer, key }
+    return answer
+  }
+
+  async #again<T>(id: SegmentId, read: () => Promise<T>): Promise<T> {
+    for (let reads = 1; ; reads++) {
+      try {
+        return await read()
+      } catch (error) {
+        if (!isOfObject(error)) throw error
+        this.#tail = null
+        // The objects of a segment that was deleted or replaced go without notice.
+        this.#segment(id)
+        if (reads === readsMax) throw new TidelogError('CORRUPT', (error as Error).message, error)
+      }
+    }
+  }
+}
+
+const lacking = ({ base, end }: Segment) =>
+  new TidelogError('CORRUPT', `the object store lacks some of the offsets ${base} to ${(end ?? 0) - 1}`)

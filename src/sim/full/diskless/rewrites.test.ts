@@ -1,0 +1,272 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Offset } from '../../../base/ids.ts'
+import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import { readInOrder, wantedFrom } from '../../../broker/records/fetch-read.ts'
+import type { Segment } from '../../../chain/segment.ts'
+import { compactionSettings } from '../../../config/compaction-settings.ts'
+import { archiveSettings } from '../../../config/tiering-settings.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import { endOf } from '../../../log/read.ts'
+import { parsePartitionKey } from '../../../objects/keys.ts'
+import { type BatchOptions, buildBatch } from '../../../wire/build-batch.ts'
+import { batchHeaderBytes, controlBit, readBatchHeader } from '../../../wire/record-batch.ts'
+import { readRecords } from '../../../wire/records.ts'
+import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import { NodesRun } from '../run.ts'
+
+const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
+
+/** Three nodes and a topic `t` with one partition. */
+class Cluster implements Disposable {
+  readonly run: NodesRun
+  readonly bucket: SimulatedBucket
+
+  constructor(isStateless: boolean) {
+    const archive = { ...archiveSettings, taskIntervalMs: 200, metadataMs: 300, ackMs: 10, blockCacheBytes: 1 << 20 }
+    const compaction = { ...compactionSettings, isOn: true, idleMs: 200 }
+    this.run = new NodesRun(1, {
+      isStateless,
+      storeShare: 1,
+      isUnhurried: true,
+      tuning: () => ({ archive, compaction }),
+    })
+    this.bucket = this.run.bucket as SimulatedBucket
+  }
+
+  async begin(configs: Record<string, string>): Promise<void> {
+    await this.run.begin(true)
+    await this.run.createTopic('t', 1, { 'file.delete.delay.ms': '0', ...configs })
+    await this.until('it has a leader', () => this.#engine !== undefined)
+  }
+
+  get #engine() {
+    return this.run.engines.find(engine => engine.topicByName('t')?.partitions[0]?.isReady)
+  }
+
+  get partition(): PartitionStore {
+    return this.#engine?.topicByName('t')?.partitions[0] as PartitionStore
+  }
+
+  get sealed(): Segment[] {
+    return this.run.metadata?.topicNamed('t')?.partitions[0]?.chain.filter(({ state }) => state === 'sealed') ?? []
+  }
+
+  /** Of the partition, in the store. */
+  get objects(): string[] {
+    const topicId = this.run.metadata?.topicNamed('t')?.id
+    const all = [...this.bucket.objects.keys()].map(parsePartitionKey)
+    return all.flatMap(one => (one !== null && one.partition.topicId === topicId ? one.object : [])).sort()
+  }
+
+  async until(what: string, isSo: () => boolean): Promise<void> {
+    const hasCome = await this.run.poll(() => this.#engine !== undefined && isSo(), 50, 60_000)
+    assert.deepEqual([what, hasCome, this.run.anomalies], [what, true, []])
+  }
+
+  async finish<T>(work: Promise<T>): Promise<T> {
+    const done = await this.run.complete(work, 60_000)
+    assert.ok(done !== null, 'it ends in time')
+    return done.value
+  }
+
+  /** Resolves to its offset. */
+  async write(key: string, value: string | null, options: BatchOptions = {}): Promise<number> {
+    const bytes = buildBatch([{ key, value, timestampMs: this.run.scheduler.wallMs }], options)
+    const outcome = await this.finish(
+      this.partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1),
+    )
+    assert.ok(outcome.error === 'NONE', outcome.error)
+    return outcome.baseOffset
+  }
+
+  async end(producerId: number, isCommit: boolean): Promise<void> {
+    const marker = { producerId, producerEpoch: 0, coordinatorEpoch: 0, isCommit }
+    assert.equal((await this.finish(this.partition.appendMarker(marker))).error, 'NONE')
+  }
+
+  async seal(): Promise<void> {
+    await this.finish(Promise.resolve(this.#engine?.seal(this.partition.topicId, 0)))
+    await this.until('the next segment is open', () => true)
+  }
+
+  async configure(changes: Record<string, string>): Promise<void> {
+    const topic = this.run.metadata?.topicNamed('t')
+    assert.ok(topic !== undefined && this.#engine !== undefined)
+    const configs = new Map([...topic.configs, ...Object.entries(changes)])
+    assert.equal(await this.finish(this.#engine.configureTopic(topic.id, topic.version, configs)), 'NONE')
+  }
+
+  async loseAllDisks(): Promise<void> {
+    await this.until('the metadata is stored', () =>
+      this.run.engines.every(({ node }) => node.stored.has(node.metadata.applied)),
+    )
+    for (const nodeId of this.run.nodeIds) this.run.wipe(nodeId)
+    for (const nodeId of this.run.nodeIds) this.run.start(nodeId)
+    await this.until('all are back', () => this.run.engines.length === 3)
+  }
+
+  /** What a consumer of committed records is shown. */
+  async committed(): Promise<string> {
+    const shown: string[] = []
+    for (let from = 0; from < this.partition.highWatermark; ) {
+      const want = wantedFrom(this.partition, from as Offset, 1 << 20, { isCommitted: true })
+      const [found] = await this.finish(readInOrder([want], 1 << 20, new Set([0])))
+      assert.equal(found?.error, 'NONE')
+      const bytes = flattenRope(found.records)
+      if (bytes.length === 0) await this.run.pass(10)
+      let aborted = found.aborted ?? []
+      for (let at = 0; at < bytes.length; at += readBatchHeader(bytes, at).bytes) {
+        const header = readBatchHeader(bytes, at)
+        const ofIt = aborted.filter(one => one.producerId === header.producerId && one.firstOffset <= header.baseOffset)
+        from = endOf(header)
+        if (header.attributes & controlBit) aborted = aborted.filter(one => !ofIt.includes(one))
+        if (header.attributes & controlBit || ofIt.length > 0) continue
+        const body = ropeOf(bytes.subarray(at + batchHeaderBytes, at + header.bytes))
+        for (const { key, value } of readRecords(header, body)) shown.push(`${key}=${value}`)
+      }
+    }
+    return shown.join(' ')
+  }
+
+  [Symbol.dispose](): void {
+    this.run.end()
+  }
+}
+
+const of = (producerId: number, baseSequence = 0) => ({ producerId, producerEpoch: 0, baseSequence })
+const inTransaction = (producerId: number, baseSequence = 0) => ({
+  ...of(producerId, baseSequence),
+  transactional: true,
+})
+const isClean = ({ cleanedTo, end }: Segment) => cleanedTo === end
+
+test('a stored topic is compacted, and a tombstone keeps its time across the loss of every disk', async () => {
+  using cluster = new Cluster(true)
+  await cluster.begin({
+    ...compacted,
+    'tidelog.flush': 'store',
+    'delete.retention.ms': '20000',
+    'max.compaction.lag.ms': '500',
+  })
+  await cluster.write('a', '1')
+  await cluster.write('b', '1')
+  await cluster.write('a', 'aborted', inTransaction(1))
+  await cluster.seal()
+  await cluster.write('c', '1', inTransaction(2))
+  await cluster.end(1, false)
+  await cluster.end(2, true)
+  await cluster.write('b', null)
+  const offset = await cluster.write('d', '1', of(3))
+  await cluster.seal()
+  await cluster.until('all is clean', () => cluster.sealed.every(isClean))
+  const cleanedMs = cluster.run.scheduler.nowMs
+  assert.equal(await cluster.committed(), 'a=1 c=1 b=null d=1')
+  const before = cluster.sealed
+  await cluster.loseAllDisks()
+  assert.equal(await cluster.write('d', '1', of(3)), offset, 'a retry is known as one')
+  await cluster.run.pass(1000)
+  assert.deepEqual(cluster.sealed, before)
+  for (const [value, expected] of [
+    ['2', 'c=1 b=null d=1 a=2'],
+    ['3', 'c=1 d=1 a=3'],
+  ] as const) {
+    await cluster.write('a', value)
+    await cluster.seal()
+    await cluster.until('it is clean again', () => cluster.sealed.every(isClean))
+    assert.equal(await cluster.committed(), expected)
+    await cluster.run.pass(Math.max(cleanedMs + 20_000 - cluster.run.scheduler.nowMs, 0))
+  }
+  const named = cluster.sealed.flatMap(({ archive }) => archive.map(({ object }) => object)).sort()
+  await cluster.until('the replaced objects are gone', () => String(cluster.objects) === String(named))
+})
+
+test('aborted records that were read before compaction removed them are not shown as committed', async () => {
+  using cluster = new Cluster(false)
+  const configs = { 'tidelog.flush': 'store', 'segment.bytes': '300', 'min.compaction.lag.ms': '1000000' }
+  await cluster.begin({ ...compacted, ...configs })
+  await cluster.write('a', 'x'.repeat(200), inTransaction(1))
+  await cluster.write('a', 'x'.repeat(200), inTransaction(1, 1))
+  await cluster.end(1, false)
+  await cluster.write('b', '1')
+  await cluster.seal()
+  const { partition } = cluster
+  const abortedIn = async (from: Offset, to: Offset) => {
+    while (cluster.sealed[0]?.sealReason !== 'compaction') await cluster.run.sleep(50)
+    return partition.abortedIn(from, to)
+  }
+  const slow = new Proxy(partition, {
+    get: (_, name: keyof PartitionStore) => {
+      const member = name === 'abortedIn' ? abortedIn : partition[name]
+      return typeof member === 'function' ? member.bind(partition) : member
+    },
+  })
+  const want = wantedFrom(slow, 0 as Offset, 1 << 20, { isCommitted: true })
+  const fetching = readInOrder([want], 1 << 20, new Set([0]))
+  await cluster.configure({ 'min.compaction.lag.ms': '0' })
+  const [found] = await cluster.finish(fetching)
+  assert.deepEqual([found?.error, found?.records.length, found?.isLate], ['NONE', 0, true])
+  assert.equal(await cluster.committed(), 'b=1')
+})
+
+test('the merger joins small segments and empties shared objects; transactions, producers and epochs stay', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin({ 'tidelog.flush': 'store' })
+  for (let i = 0; i < 16; i++) {
+    await cluster.write('k', String(i), inTransaction(1, i))
+    if (i % 3 === 2) await cluster.end(1, i % 2 === 0)
+    await cluster.seal()
+  }
+  await cluster.until(
+    'all are uploaded',
+    () => cluster.objects.length === 16 && cluster.sealed.every(({ archive }) => archive.length > 0),
+  )
+  const requests: string[] = []
+  cluster.bucket.intercept = ({ kind, key }) => {
+    if (parsePartitionKey(key) !== null) requests.push(kind)
+    return null
+  }
+  await cluster.end(1, false)
+  await cluster.seal()
+  await cluster.until('16 have become one', () => cluster.sealed.length === 2)
+  // The upload and the merge each put an object and read it back.
+  assert.deepEqual(
+    ['put', 'get'].map(kind => requests.filter(one => one === kind).length),
+    [2, 16 + 2],
+  )
+  const offset = await cluster.write('last', '1', of(2))
+  const { leader, leaderEpoch, highWatermark } = cluster.partition
+  const shown = 'k=0 k=1 k=2 k=6 k=7 k=8 k=12 k=13 k=14 last=1'
+  assert.equal(await cluster.committed(), shown)
+  cluster.run.kill(leader)
+  const hasShared = () => [...cluster.bucket.objects.keys()].some(key => key.includes('/b/'))
+  await cluster.until('it is taken over', () => cluster.sealed.at(-1)?.end === highWatermark)
+  await cluster.until('no shared object is left', () => !hasShared())
+  cluster.run.start(leader)
+  await cluster.run.pass(2000)
+  cluster.run.kill(cluster.partition.leader)
+  await cluster.until('a third node leads', () => true)
+  assert.equal(await cluster.write('last', '1', of(2)), offset, 'a retry is known as one')
+  assert.equal(await cluster.committed(), shown)
+  assert.deepEqual(cluster.partition.endOfEpoch(leaderEpoch), { epoch: leaderEpoch, endOffset: highWatermark })
+})
+
+test('a compacted topic moves to the store with tiered storage, and back to all its replicas without it', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin(compacted)
+  for (const key of ['a', 'b', 'b']) {
+    await cluster.write(key, '1')
+    await cluster.seal()
+  }
+  await cluster.until('it is compacted on the disks', () => cluster.sealed[0]?.sealReason === 'compaction')
+  await cluster.configure({ 'remote.storage.enable': 'true' })
+  await cluster.write('c', '1')
+  await cluster.seal()
+  await cluster.until('it is compacted in the store', () => cluster.sealed.slice(0, -1).every(isClean))
+  assert.deepEqual(cluster.sealed[0]?.replicas, [])
+  assert.equal(await cluster.committed(), 'a=1 b=1 c=1')
+  await cluster.configure({ 'remote.storage.enable': 'false' })
+  await cluster.until('the store has nothing of it', () => cluster.objects.length === 0)
+  assert.deepEqual(new Set(cluster.sealed.map(({ complete }) => complete?.length)), new Set([3]))
+  assert.equal(await cluster.committed(), 'a=1 b=1 c=1')
+})
