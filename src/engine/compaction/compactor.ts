@@ -21,7 +21,7 @@ import {
   type Segment,
   writesToCache,
 } from '../../chain/segment.ts'
-import type { Command, CommandOf } from '../../cluster/commands.ts'
+import { type Command, type CommandOf, diskless } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Timer } from '../../io/clock.ts'
@@ -42,7 +42,7 @@ import type { RewriteParts } from '../rewriting/rewrite.ts'
 import { compactsHere, type PlannerParts, placeOf, prospectOf } from './planner.ts'
 import { ReceivedCopies } from './replica-receiver.ts'
 import { GivenCopies } from './replica-sender.ts'
-import { roundStoreOf } from './round-store.ts'
+import { prepareStore, roundStoreOf } from './round-store.ts'
 
 export interface CompactorParts {
   readonly store: LogStore
@@ -197,7 +197,10 @@ export class Compactor {
 
   /** Null where no round is due, or where it cannot begin: each reason for that is logged once. */
   async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
-    const { onEvent } = this.#parts
+    const { onEvent, rewriting, node } = this.#parts
+    // Where the brokers' defaults made it a compacted or a tiered topic, no command has raised the level, and its uploads wait for that.
+    if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
+      await prepareStore(rewriting)
     const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id)
     if (plan === null) this.#againMs = Math.min(this.#againMs, againMs)
     if (why === null) this.#obstacles.delete(partition)

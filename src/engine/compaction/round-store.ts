@@ -11,6 +11,12 @@ import { StoreReads } from '../rewriting/store-reads.ts'
 
 const storedMsMax = 10_000
 
+/** Raises the feature level from which on compacted segments are in the store. */
+export async function prepareStore({ node, life }: RewriteParts): Promise<void> {
+  const refusal = await life.within(() => raiseLevel(node(), diskless))
+  if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
+}
+
 /** Null where the round has nothing to do with the store. `isWanted`: whether these segments may still be replaced. */
 export async function roundStoreOf(
   parts: RewriteParts | null,
@@ -21,8 +27,7 @@ export async function roundStoreOf(
   if (segments.every(({ place }) => place === 'disk')) return null
   if (parts === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
   const { node, life, settings } = parts
-  const refusal = await life.within(() => raiseLevel(node(), diskless))
-  if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
+  await prepareStore(parts)
   // As for local retention: replicas go only when a restore would know where else the records are.
   if (segments.some(({ place }) => place === 'tiered'))
     await life.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
