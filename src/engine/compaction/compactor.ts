@@ -15,6 +15,7 @@ import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isReleased,
   isReplica,
+  isStored,
   type PartitionId,
   type Partition as PartitionRecord,
   type Replica,
@@ -28,6 +29,7 @@ import type { Timer } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import type { LastOfProducer } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
+import { isStoreError } from '../../io/object-store.ts'
 import { StepMeter } from '../../io/steps.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import { type Made, runRound, Unwanted } from '../../log/compaction/round.ts'
@@ -82,6 +84,8 @@ interface Candidate {
 /** A partition that could not be compacted is left alone for so long: the disk was full; or what it holds is damaged. */
 const failedAgainMs = 60_000
 const damagedAgainMs = 3_600_000
+/** After the object store has failed a round, it is left alone for so many times log.cleaner.backoff.ms. */
+const storeRests = 4
 /** However soon a partition needs the next look; each look goes through all partitions. */
 const lookMsMin = 1000
 /** Before the record is looked at again that others have changed. */
@@ -107,6 +111,8 @@ export class Compactor {
   #working: Promise<void> | null = null
   #wake: (() => void) | null = null
   #isClosed = false
+  /** A round has waited for the object store in vain. Until then no other does, so that replicated topics get their turn. */
+  #storeAgainMs = 0
 
   constructor(parts: CompactorParts) {
     this.#parts = parts
@@ -213,7 +219,9 @@ export class Compactor {
 
   get #planning(): PlannerParts {
     const { store, copies, node, rewriting } = this.#parts
-    return { clock: store.io.clock, node: node(), copies, isStoreOpen: rewriting?.isOpen() === true }
+    const { clock } = store.io
+    const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
+    return { clock, node: node(), copies, isStoreOpen }
   }
 
   /** A replica's core forgets them at a restart; its log does not. */
@@ -260,6 +268,8 @@ export class Compactor {
       if (done.segments === 0) this.#postpone(id, this.#settings.idleMs)
       else this.#parts.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
     } catch (error) {
+      if ((isStoreError(error) || isUndecided(error)) && plan.segments.some(({ place }) => place !== 'disk'))
+        this.#storeAgainMs = this.#parts.store.io.clock.monotonicMs() + storeRests * this.#settings.idleMs
       this.#leave(candidate, error)
     }
   }
@@ -276,7 +286,7 @@ export class Compactor {
     const code = error instanceof TidelogError ? error.code : systemCode(error)
     const why = error instanceof Error ? error.message : String(error)
     const isDamaged = code === 'CORRUPT' || code === 'ENOENT'
-    const isSoonOver = code === 'OVERLOADED' || (isDamaged && this.#haveRepaired(id, why))
+    const isSoonOver = code === 'OVERLOADED' || isStoreError(error) || (isDamaged && this.#haveRepaired(id, why))
     // Others are looked for before the next round begins.
     this.#postpone(id, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
     this.#parts.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
@@ -399,6 +409,8 @@ export class Compactor {
       partition.lastStableOffset !== null
     if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
     if (topic?.settings.compacts !== true) return false
+    // What returns from the store gets the replicas of the open segment, and a stored one has only a cache copy.
+    if (target === 'disk' && isStored(chain.at(-1) ?? {})) return false
     const isInPlace = (segment: Segment) =>
       ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
     return old.every(one => chain.some(other => other.id === one && other.state === 'sealed' && isInPlace(other)))

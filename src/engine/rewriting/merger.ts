@@ -60,7 +60,7 @@ export class Merger implements ArchiveTask {
 
   #runOf({ topic, partition }: Due): readonly Segment[] | null {
     const { node, clock, isOpen } = this.#parts
-    if (!knowsProducers(partition) || !isOpen()) return null
+    if (!knowsProducers(partition) || !isOpen() || !isAsBefore(this.#parts, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
