@@ -60,6 +60,7 @@ interface Found {
 }
 
 const readBytesMax = 2000
+const lateMs = 50
 
 export class CompactionOracle {
   readonly #ground: TableGround
@@ -135,6 +136,11 @@ export class CompactionOracle {
         if (error === 'KAFKA_STORAGE_ERROR' && ground.hasOthers && !this.isStopping) return
         ground.broken('compaction: unreadable', `${error} at offset ${next}`)
         return
+      }
+      // The object store has not given it yet, and a consumer asks again.
+      if (answer.value.isLate === true) {
+        await ground.sleep(lateMs)
+        continue
       }
       const after = this.#take(bytes, next, found)
       if (after <= next) {
