@@ -104,6 +104,8 @@ export interface Introduction {
   readonly nonce: Buffer
   /** Whether to talk to this node; asked before it has proved anything. */
   readonly judge: (peer: NodeFacts, channel: PeerChannel) => Refusal | null
+  /** `self` as it is told to a dialer that has introduced itself. Left out for the same. */
+  readonly selfFor?: (peer: NodeFacts) => NodeFacts
   /** Whether `self` is still true: who asks may rely on it from the verdict on. */
   readonly isCurrent: () => boolean
 }
@@ -132,6 +134,15 @@ export const nonceBytes = 32
 export const lostDisksMax = 64
 /** Longer ones are not read of somebody who has not proved anything. */
 export const handshakeBytesMax = 4096
+
+export const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts): boolean =>
+  diskId !== null && lostDisks.includes(diskId)
+
+/** `self` names only the latest of `all` its lost disks. The peer's takes the place of the oldest, if it was lost before these. */
+export function namingLostDisk(self: NodeFacts, all: ReadonlySet<DiskId>, peer: NodeFacts | null): NodeFacts {
+  if (peer?.diskId == null || !all.has(peer.diskId) || hasGivenUp(self, peer)) return self
+  return { ...self, lostDisks: [peer.diskId, ...self.lostDisks.slice(1)] }
+}
 
 const magic = 0x7469_6465
 const forEver = { apiKey: -1, flexibleSince: 0, versions: [0, 0] } as const
@@ -245,7 +256,8 @@ export class AcceptorHandshake {
     const channel = peerChannels[theirs.channel]
     const why = channel === undefined ? 'version' : this.#judge(theirs, peer, channel)
     const refusal = why === null ? 0 : refusals.indexOf(why)
-    const send = write(connectionKinds.welcome, welcome, { ...introduce(this.#own), refusal })
+    const self = this.#own.selfFor?.(peer) ?? this.#own.self
+    const send = write(connectionKinds.welcome, welcome, { ...introduce({ ...this.#own, self }), refusal })
     if (why !== null || channel === undefined) {
       return { is: 'refused', send, why: why ?? 'version', peer, versions: [theirs.from, theirs.to] }
     }

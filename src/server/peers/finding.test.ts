@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import type { DiskId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
 import { sleep } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -60,6 +61,20 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
         await moving.peers.close()
         await cluster.move(moves)
       }
+    })
+  }
+
+  for (const [removed, stays] of [
+    [1, 2],
+    [2, 1],
+  ] as const) {
+    it(`and node ${removed} ends if it was removed before more disks than a handshake names`, async () => {
+      const later = Array.from({ length: 100 }, (_, i) => String(i + 1).padStart(32, '0') as DiskId)
+      const staying = await cluster.start(stays)
+      staying.peers.refuseDisks(new Set([diskOf(removed), ...later]))
+      const { peers } = await cluster.start(removed)
+      await assert.rejects(peers.whenRefused, { code: 'CONFIG', message: /this node was removed.*--join/ })
+      assert.deepEqual(staying.events, [])
     })
   }
 

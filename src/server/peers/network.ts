@@ -27,9 +27,11 @@ import {
   AcceptorHandshake,
   type Agreement,
   DialerHandshake,
+  hasGivenUp,
   type Introduction,
   lostDisksMax,
   type NodeFacts,
+  namingLostDisk,
   nonceBytes,
   type PeerChannel,
   type Refusal,
@@ -148,8 +150,6 @@ export interface Joiner {
   readonly isVouchedFor: boolean
 }
 
-const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts) => diskId !== null && lostDisks.includes(diskId)
-
 const isSameNode = (a: NodeFacts, b: NodeFacts) =>
   a.stateless?.era === b.stateless?.era &&
   (Object.keys(a) as (keyof NodeFacts)[]).every(name => name === 'stateless' || a[name] === b[name])
@@ -166,6 +166,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   readonly #complaints: Complaints
   readonly #secret: Introduction['secret']
   #facts: NodeFacts
+  #factsFor = (_peer: NodeFacts | null) => this.#facts
   #listener: PeerListener | null = null
   #answerCall: AnswerCall = async () => null
   #servers: readonly net.Server[] = []
@@ -271,6 +272,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const lostDisks = [...diskIds].slice(-lostDisksMax)
     if (lostDisks.at(-1) === this.#facts.lostDisks.at(-1)) return
     this.#facts = { ...this.#facts, lostDisks }
+    this.#factsFor = peer => namingLostDisk(this.#facts, diskIds, peer)
     for (const session of [...this.#sessions.values()]) {
       if (diskIds.has(session.peer.diskId)) session.close('its disk was given up')
     }
@@ -382,7 +384,7 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   #foundAt(peer: NodeFacts, contact: Address): void {
     this.#endIfGivenUp(peer, addressText(contact))
-    if (!hasGivenUp(this.#facts, peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
+    if (!hasGivenUp(this.#factsFor(peer), peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
   }
 
   /** Whoever is asked connects. */
@@ -398,7 +400,7 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   /** Lost nodes that return together are a majority of the old cluster, and would serve clients beside the new one. */
   #endIfGivenUp(peer: NodeFacts, where: string): void {
-    const self = this.#facts
+    const self = this.#factsFor(peer)
     // Two parts that were each recovered without the other both go on.
     if (!hasGivenUp(peer, self) || hasGivenUp(self, peer)) return
     this.#refusals.end(refusalText({ why: 'lost disk', self, peer, where, versions: null, dialer: 'self' }))
@@ -530,7 +532,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     // An address of `--join` may lead back to this node.
     if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#settings.contacts)
       return
-    const sentence = refusalText({ why, self: this.#facts, peer, where, versions, dialer: 'peer' })
+    const sentence = refusalText({ why, self: this.#factsFor(peer), peer, where, versions, dialer: 'peer' })
     this.#complaints.say(peer?.nodeId ?? null, why, sentence)
   }
 
@@ -539,7 +541,8 @@ export class Peers implements Network<PeerMessage>, Calls {
     const { nodeId, clusterId, address } = peer
     const isMember = clusterId !== null && clusterId === this.#facts.clusterId
     const mayBeDialled = isMember || (!this.#isForeign(peer) && this.#routes.to(nodeId) !== undefined)
-    if (address !== null && mayBeDialled && !hasGivenUp(this.#facts, peer)) this.#routes.learn({ nodeId, ...address })
+    if (address !== null && mayBeDialled && !hasGivenUp(this.#factsFor(peer), peer))
+      this.#routes.learn({ nodeId, ...address })
     if (agreement.channel === 'ask') {
       stream.end()
       this.onAsked?.(peer)
@@ -553,6 +556,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const self = this.#facts
     return {
       self,
+      selfFor: peer => this.#factsFor(peer),
       secret: this.#secret,
       nonce: this.#parts.random.bytes(nonceBytes),
       judge: (peer, channel) => this.#judge(peer, channel),
@@ -572,7 +576,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     if (channel === 'join' && this.onJoin === null) return 'not ready'
     if (nodeId === this.#facts.nodeId) return 'id in use'
     if (channel === 'join') return this.#judgeRival(peer)
-    if (hasGivenUp(this.#facts, peer)) return channel === 'ask' ? null : 'lost disk'
+    if (hasGivenUp(this.#factsFor(peer), peer)) return channel === 'ask' ? null : 'lost disk'
     if (channel !== 'ask') {
       if (this.#listener === null || clusterId === null || diskId === null) return 'not ready'
       if (clusterId !== this.#facts.clusterId) return 'other cluster'

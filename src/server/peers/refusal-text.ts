@@ -39,8 +39,8 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
       return `${other} has another cluster secret: start all nodes with the same --cluster-secret-file`
     case 'lost disk':
       return peer?.diskId != null && self.lostDisks.includes(peer.diskId)
-        ? `${other} is refused: it was removed, or \`tidelog cluster recover\` gave up its data directory; empty that directory and start the node again`
-        : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; empty the directory and start this node again`
+        ? `${other} is refused: it was removed, or \`tidelog cluster recover\` gave up its data directory; stop that node, or empty its directory and let it join again`
+        : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; if the node is to return, empty the directory and start it with --join and --node-id ${self.nodeId}, and otherwise delete the directory`
     case 'other mode':
       return `of this node and ${other} only one is stateless: start all nodes of a cluster with --stateless, or none`
     case 'not ready':
