@@ -129,6 +129,10 @@ export class KeepingDisk implements Disk {
     return this.#disk.syncDirectory(path)
   }
 
+  get hasJournalApart(): boolean {
+    return this.#disk.hasJournalApart === true
+  }
+
   space(path?: string): Promise<DiskSpace> {
     return this.#disk.space(path)
   }

@@ -19,6 +19,8 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>
   /** Whether somebody still reads the file as it is. Such a file is not used again; to remove it is all right. */
   isKept?(path: string): boolean
+  /** The journal's folder is in a directory of its own, usually on another file system. */
+  readonly hasJournalApart?: boolean
   /** Where the data directory is, and what room its file system has; for health and reports. With `path`: of the one that holds it. */
   space(path?: string): Promise<DiskSpace>
 }

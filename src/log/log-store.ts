@@ -45,7 +45,7 @@ import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { toProducers } from './producer-table.ts'
 import { ReplayCache } from './replay-cache.ts'
-import { RoomWatch } from './room-watch.ts'
+import { RoomWatch, type Watched } from './room-watch.ts'
 import { StraightRuns, type StraightSettings } from './straight-runs.ts'
 import { decodeSound, syncFolder } from './whole-file.ts'
 
@@ -72,7 +72,7 @@ export type LogEvent =
   | { readonly event: 'unblocked' }
   | { readonly event: 'disk full'; readonly why: string; readonly isStart: boolean }
   | { readonly event: 'disk has room' }
-  | { readonly event: 'little room'; readonly freeBytes: number; readonly totalBytes: number }
+  | { readonly event: 'little room'; readonly freeBytes: number; readonly totalBytes: number; readonly of: Watched }
 
 export interface LogStoreHooks {
   readonly report: (event: LogEvent) => void
@@ -181,7 +181,7 @@ export class LogStore {
     this.roomWatch = new RoomWatch({
       ...io,
       journalFileBytes: settings.journal.fileBytes,
-      onLittle: ({ freeBytes, totalBytes }) => hooks.report({ event: 'little room', freeBytes, totalBytes }),
+      onLittle: ({ freeBytes, totalBytes }, of) => hooks.report({ event: 'little room', freeBytes, totalBytes, of }),
     })
     this.flusher = new Flusher({
       clock: io.clock,

@@ -245,7 +245,7 @@ function report(log: Logger, event: LogEvent): void {
       const [free, total] = [event.freeBytes, event.totalBytes].map(bytes => (bytes / 2 ** 30).toFixed(1))
       log.warn(
         { freeBytes: event.freeBytes, totalBytes: event.totalBytes },
-        `the disk is filling up: ${free} of ${total} GiB are free; when it is full, producers wait`,
+        `the disk is filling up: ${free} of ${total} GiB are free${event.of === 'journal' ? ' for --journal-dir' : ''}; when it is full, producers wait`,
       )
       break
     }

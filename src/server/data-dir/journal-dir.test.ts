@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { KeepingDisk } from '../../backup/keeping-disk.ts'
+import { RoomWatch } from '../../log/room-watch.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
+import { ManualClock } from '../../sim/fakes/clock.ts'
+import { MemoryDisk } from '../../sim/fakes/disk.ts'
 import { journalDirOf, moveJournal, takeJournalDir } from './journal-dir.ts'
 import { withJournalOn } from './two-disks.ts'
 
@@ -89,6 +92,23 @@ test('a move that is interrupted leaves a whole journal', async t => {
   await fs.cp(join(fast, 'journal'), arriving, { recursive: true })
   await fs.rm(entry)
   assert.equal(await start(data, null), 'records', 'on the way back, after the commit')
+})
+
+test('a journal disk that fills up is reported, and the data disk is not', async () => {
+  const [data, journal, clock] = [new MemoryDisk(), new MemoryDisk(), new ManualClock()]
+  journal.files.capacityBytes = 1500
+  const { promise: told, resolve } = Promise.withResolvers<string>()
+  const disk = new KeepingDisk(withJournalOn(data, journal))
+  const watch = new RoomWatch({
+    disk,
+    clock,
+    journalFileBytes: 1000,
+    onLittle: ({ freeBytes }, of) => resolve(`${of} ${freeBytes}`),
+  })
+  watch.start()
+  assert.equal(await told, 'journal 1500')
+  assert.equal(watch.space?.totalBytes, data.files.capacityBytes)
+  watch.stop()
 })
 
 test('a journal file that a backup still needs stays on the journal disk', async t => {

@@ -8,6 +8,7 @@ export function withJournalOn(data: Disk, journal: Disk): Disk {
   const diskOf = (path: string) =>
     path === journalFolder || path.startsWith(`${journalFolder}/`) || setAside.has(path) ? journal : data
   return {
+    hasJournalApart: true,
     open: (path, mode) => diskOf(path).open(path, mode),
     async list(path) {
       const names = await diskOf(path).list(path)
