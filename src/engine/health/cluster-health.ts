@@ -99,6 +99,7 @@ export class ClusterHealth implements Health {
   }
 
   async askNodes(): ReturnType<Health['askNodes']> {
+    await this.countReplicas()
     const ask = this.#parts.others()?.ask
     const responses = ask === undefined ? [] : [...(await askNodeHealth(this.#parts.node(), ask))]
     const replicas = new Map(responses.map(([nodeId, health]) => [nodeId, health?.corruptReplicas ?? null]))
@@ -128,11 +129,21 @@ export class ClusterHealth implements Health {
     if (this.#parts.node().others.length > 0) this.#logs.request()
   }
 
-  async #look(): Promise<void> {
+  /** In steps, and the census keeps the counts. A view must be of one moment; made soon after this, it has little left to count. */
+  async countReplicas(): Promise<void> {
+    await this.#loggedTopics()
+  }
+
+  #loggedTopics(): Promise<ReadonlySet<Topic['id']>> {
     const { storage, clock, node } = this.#parts
     const segmentsOf = ({ id }: Topic, index: number) =>
       node().metadata.partition({ topicId: id, index })?.chain.length ?? -1
-    const ids = await inTurns(clock, loggedTopics(storage.topics(), segmentsOf))
+    return inTurns(clock, loggedTopics(storage.topics(), segmentsOf))
+  }
+
+  async #look(): Promise<void> {
+    const { storage } = this.#parts
+    const ids = await this.#loggedTopics()
     if (!this.#logs.isStopped) this.#log(storage.topics().filter(({ id }) => ids.has(id)))
   }
 

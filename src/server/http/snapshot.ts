@@ -76,6 +76,7 @@ export interface ToldTopic extends Pick<Topic, 'name' | 'internal' | 'partitions
 export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
   const engine = subject.engine()
   const [disk] = await engine.logDirs()
+  await engine.health.countReplicas()
   const all = engine.topics()
   const overview = subject.broker().ownOverview()
   const { seriesMax, hasTopic } = overview.shownMetrics
