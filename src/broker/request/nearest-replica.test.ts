@@ -12,13 +12,15 @@ interface Fetching {
   readonly maxWaitMs?: number
   readonly isolationLevel?: number
   readonly currentLeaderEpoch?: number
+  readonly principal?: string
 }
 
 async function fetchAt({ cluster }: TimedCluster, node: number, rackId: string, how: Fetching = {}) {
   const { from = 0, maxWaitMs = 0, isolationLevel = 0, currentLeaderEpoch = -1 } = how
   const partitions = [{ partition: 0, fetchOffset: from, partitionMaxBytes: 1000, currentLeaderEpoch }]
   const request = { maxWaitMs, minBytes: 1, isolationLevel, rackId, topics: [{ topic: 't', partitions }] }
-  return (await cluster.node(node).ask(apis.fetch, 11, request)).responses[0]!.partitions[0]!
+  const asker = how.principal === undefined ? undefined : { principal: how.principal }
+  return (await cluster.node(node).ask(apis.fetch, 11, request, asker)).responses[0]!.partitions[0]!
 }
 
 async function outcomeAt(...args: Parameters<typeof fetchAt>): Promise<string> {
@@ -50,6 +52,27 @@ test('the leader names the follower in the rack, which serves only that rack and
   await all.append('k', 'w')
   assert.equal(await waiting, 'records')
   assert.ok(all.time.monotonicMs() - sinceMs < 300)
+})
+
+test('a follower serves, and the leader refers, only a consumer that may read the topic', async () => {
+  const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+  await using all = await inRacks('abc', { 'authorizer.class.name': authorizer, 'super.users': 'User:admin' })
+  const mayRead = {
+    resourceType: 2,
+    resourceName: 't',
+    principal: 'User:a',
+    host: '*',
+    operation: 3,
+    permissionType: 3,
+  }
+  await all.cluster.node(1).ask(apis.createAcls, 3, { creations: [mayRead] }, { principal: 'User:admin' })
+  await all.wait(200)
+  const outcomes = async (principal: string) => [
+    await outcomeAt(all, 1, 'b', { principal }),
+    await outcomeAt(all, 2, 'b', { principal }),
+  ]
+  assert.deepEqual(await outcomes('User:a'), ['go to 2', 'records'])
+  assert.deepEqual(await outcomes('User:b'), ['TOPIC_AUTHORIZATION_FAILED', 'TOPIC_AUTHORIZATION_FAILED'])
 })
 
 test('the leader serves a consumer that comes back unserved, and refers it again later', async () => {

@@ -10,6 +10,7 @@ import { Prng } from '../../base/prng.ts'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Peer } from '../../chain/messages.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import type { NodeRole } from '../../cluster/record-tables.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import { Engine } from '../../engine/engine.ts'
@@ -36,6 +37,7 @@ export interface EngineClusterOptions {
   readonly set?: Readonly<Record<string, string>>
   /** Of nodes 1, 2, … */
   readonly racks?: readonly string[]
+  readonly roles?: readonly NodeRole[]
   readonly retentionCheckMs?: number
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
@@ -191,6 +193,7 @@ export class EngineCluster implements AsyncDisposable {
         retentionCheckMs,
         archive: configs.settings.archive,
         compaction: configs.settings.compaction,
+        absenceMs: configs.settings.absenceMs,
         scrub: configs.settings.scrub,
         producerIdExpirationMs: configs.settings.producerIdExpirationMs,
         topicSettings: overrides => topicSettings(configs, overrides),
@@ -201,6 +204,7 @@ export class EngineCluster implements AsyncDisposable {
         network: { send: (to, _channel, message) => this.#send(identity.nodeId as NodeId, to, message) },
         nodeIds: () => Array.from({ length: count }, (_, i) => (i + 1) as NodeId),
         rack: this.#options.racks?.[identity.nodeId - 1] ?? '',
+        role: this.#options.roles?.[identity.nodeId - 1] ?? 'both',
         settings: nodeSettings,
       },
     )

@@ -9,8 +9,10 @@ import type { Engine } from '../../engine/engine.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { startLimitMs } from './cluster.ts'
+import { retire } from './leaving-scenarios.ts'
 import { type Book, type Entry, Ledger } from './ledger.ts'
 import { takeBackup } from './restore.ts'
+import { drawRoles } from './role-scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 
 const wishes = { fiveShare: 0.4, storeShare: 0.3, isUnhurried: true, hasOwnClients: true }
@@ -128,60 +130,104 @@ const backupsApart: NodesScenario = {
   storeShare: 0,
   name: 'nodes-restore-apart',
   title: 'backups of different moments and boots; all nodes run whichever starts first, and say what is missing',
+  run: async run => restoreApart(run, await beginLedger(run)),
+}
+
+const grownBackups: NodesScenario = {
+  ...backupsApart,
+  fiveShare: 0,
+  name: 'nodes-restore-grown',
+  title: 'the same after nodes have joined and perhaps a founder has left; the newest backup may be a learner’s',
   run: async run => {
-    const { prng, scheduler } = run
     const ledger = await beginLedger(run)
-    const taken: { nodeId: number; files: ReadonlyMap<string, Buffer>; had: ReturnType<typeof whatTheyHave> }[] = []
-    const firstMs = scheduler.nowMs
-    for (const nodeId of run.shuffledNodeIds()) {
-      const engine = run.machine(nodeId).life?.engine as Engine
-      // A snapshot cannot be cut back as a log can.
-      if (prng.chance(0.5)) await run.complete(engine.saveMetadata(), startLimitMs)
-      const had = whatTheyHave(run, [nodeId])
-      const files = (await run.complete(takeBackup(engine.backups), startLimitMs))?.value ?? 'it does not end'
-      if (typeof files === 'string') return run.broken('refused backup', `node ${nodeId}: ${files}`)
-      taken.push({ nodeId, files, had })
-      if (prng.chance(0.3)) {
-        const restarted = prng.pick(run.nodeIds)
-        await run.stop(restarted)
-        run.start(restarted)
-        await allServe(run)
-      }
-      await run.pass(200 + 1500 * prng.float())
-      if (run.isBroken) return
+    await run.add()
+    if (run.prng.chance(0.5)) {
+      await run.add()
+      await retire(run, run.prng.pick([1, 2, 3]))
     }
-    const used = usedNumbers(run)
-    await destroy(run, ledger, run.nodeIds)
-    for (const { nodeId, files } of taken) await run.machine(nodeId).restore(files)
-    const newest = taken.at(-1) as (typeof taken)[number]
-    const late = prng.pick([null, null, newest.nodeId, newest.nodeId, prng.pick(run.nodeIds)])
-    for (const nodeId of run.shuffledNodeIds().filter(nodeId => nodeId !== late)) {
-      run.start(nodeId)
-      await run.pass(prng.pick([1, 1500]) * prng.float())
-    }
-    if (prng.chance(0.3)) restart(run, prng.pick(run.nodeIds.filter(nodeId => nodeId !== late)))
-    if (late !== null) {
-      run.count('late backups')
-      await run.until(() => run.engines.length === run.nodeIds.length - 1, startLimitMs)
-      await run.pass(prng.pick([1, 3000]) * prng.float())
-      run.start(late)
-    }
-    await allServe(run)
-    await giveUpLostSegments(run)
-    await ledger.check((_book, { atMs }) => (atMs < firstMs ? 'it was acknowledged before the first backup' : null))
-    await run.pass(1000)
-    // What only the newest backup has is either there, or named in its node's log.
-    await ledger.check((book, entry) => {
-      const isNamed = run.machine(newest.nodeId).warnings.some(text => namesOffset(text, book, entry))
-      const why = newest.had.whyKept(book, entry)
-      return why === null || isNamed ? null : `${why}, which does not say that it is missing`
-    })
-    checkNewLife(run, ledger, used)
-    await mustHeal(run)
+    await run.mustBeHealthy(run.prng.pick(run.nodeIds))
+    if (!run.isBroken) await restoreApart(run, ledger)
   },
 }
 
-export const lossScenarios: readonly NodesScenario[] = [majorityLost, votersLost, partitionLost, backupsApart]
+const rolesLost: NodesScenario = {
+  ...majorityLost,
+  roles: drawRoles,
+  name: 'nodes-recover-roles',
+  title:
+    'brokers apart from storage nodes lose two voters and perhaps more; `cluster recover` keeps all that the survivors had',
+  run: async run => {
+    const ledger = await beginLedger(run)
+    await run.pass(2000)
+    const voters: number[] = run.engines[0]?.quorum().voters.map(({ nodeId }) => nodeId) ?? []
+    const lost = run
+      .shuffledNodeIds()
+      .filter(nodeId => voters.includes(nodeId))
+      .slice(0, (voters.length + 1) >> 1)
+    const others = run.shuffledNodeIds().filter(nodeId => !lost.includes(nodeId))
+    await loseMajority(run, ledger, [...others, ...lost], others.slice(0, run.prng.between(1, others.length + 1)))
+  },
+}
+
+async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
+  const { prng, scheduler } = run
+  const taken: { nodeId: number; files: ReadonlyMap<string, Buffer>; had: ReturnType<typeof whatTheyHave> }[] = []
+  const firstMs = scheduler.nowMs
+  for (const nodeId of run.shuffledNodeIds()) {
+    const engine = run.machine(nodeId).life?.engine as Engine
+    // A snapshot cannot be cut back as a log can.
+    if (prng.chance(0.5)) await run.complete(engine.saveMetadata(), startLimitMs)
+    const had = whatTheyHave(run, [nodeId])
+    const files = (await run.complete(takeBackup(engine.backups), startLimitMs))?.value ?? 'it does not end'
+    if (typeof files === 'string') return run.broken('refused backup', `node ${nodeId}: ${files}`)
+    taken.push({ nodeId, files, had })
+    if (prng.chance(0.3)) {
+      const restarted = prng.pick(run.nodeIds)
+      await run.stop(restarted)
+      run.start(restarted)
+      await allServe(run)
+    }
+    await run.pass(200 + 1500 * prng.float())
+    if (run.isBroken) return
+  }
+  const used = usedNumbers(run)
+  const voters: number[] = run.engines[0]?.quorum().voters.map(({ nodeId }) => nodeId) ?? []
+  await destroy(run, ledger, run.nodeIds)
+  for (const { nodeId, files } of taken) await run.machine(nodeId).restore(files)
+  // A backup has no addresses, so the manual has every node start with `--peers`.
+  for (const machine of run.machines.values()) machine.hasJoined = false
+  const newest = taken.at(-1) as (typeof taken)[number]
+  if (!voters.includes(newest.nodeId)) run.count('newest backups of learners')
+  const late = prng.pick([null, null, newest.nodeId, newest.nodeId, prng.pick(run.nodeIds)])
+  for (const nodeId of run.shuffledNodeIds().filter(nodeId => nodeId !== late)) {
+    run.start(nodeId)
+    await run.pass(prng.pick([1, 1500]) * prng.float())
+  }
+  if (prng.chance(0.3)) restart(run, prng.pick(run.nodeIds.filter(nodeId => nodeId !== late)))
+  if (late !== null) {
+    run.count('late backups')
+    await run.until(() => run.engines.length === run.nodeIds.length - 1, startLimitMs)
+    await run.pass(prng.pick([1, 3000]) * prng.float())
+    run.start(late)
+  }
+  await allServe(run)
+  await giveUpLostSegments(run)
+  await ledger.check((_book, { atMs }) => (atMs < firstMs ? 'it was acknowledged before the first backup' : null))
+  await run.pass(1000)
+  // What only the newest backup has is either there, or named in its node's log.
+  await ledger.check((book, entry) => {
+    const isNamed = run.machine(newest.nodeId).warnings.some(text => namesOffset(text, book, entry))
+    const why = newest.had.whyKept(book, entry)
+    return why === null || isNamed ? null : `${why}, which does not say that it is missing`
+  })
+  checkNewLife(run, ledger, used)
+  await mustHeal(run)
+}
+
+export const lossScenarios: readonly NodesScenario[] = [
+  ...[majorityLost, votersLost, rolesLost, partitionLost],
+  ...[backupsApart, grownBackups],
+]
 
 async function beginLedger(run: NodesRun): Promise<Ledger> {
   const ledger = new Ledger(run)
