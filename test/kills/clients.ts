@@ -12,11 +12,11 @@ import { Positions } from './positions.ts'
 import { kafkajsLoad, kcatLoad } from './producers.ts'
 import { compactedAway, TableLoad, table, tableConfigs } from './table.ts'
 
-/** Six nodes and their clients share one machine. */
-const rests = 10
+/** Six nodes and their clients share one machine, and every drain copies the history: on a slow machine, more load would feed on itself. */
+const rests = 30
 const progressMsMax = 60_000
 
-const tiered = { 'remote.storage.enable': 'true', 'local.retention.bytes': 1, 'tidelog.segment.records': 100 }
+const tiered = { 'remote.storage.enable': 'true', 'local.retention.bytes': 1, 'tidelog.segment.records': 200 }
 export const topics = [
   { name: 'plain', partitions: 2, configs: { 'tidelog.segment.records': 500 } },
   { name: 'tiered', partitions: 2, configs: tiered },
@@ -53,7 +53,7 @@ export class Clients {
     this.table = new TableLoad(address, prng.fork(), rests)
     this.writers = ['first', 'second'].map(name => new LedgerWriter(address, name, prng.fork()))
     const producers = loads.map(load => load.run(address, this.history, prng.fork(), rests))
-    this.#runs = [this.table, ...this.writers, ...producers, consumeWithKafkajs(address, this.positions)]
+    this.#runs = [this.table, ...this.writers, ...producers, consumeWithKafkajs(address, this.positions, rests)]
     this.ended = Promise.all(this.#runs.map(run => run.ended))
     this.#listeners = this.logs.map(log => listenWithKcat(address, log, note))
     this.#ledgerReader = new LedgerReader(address)

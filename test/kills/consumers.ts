@@ -22,7 +22,8 @@ const group = 'kafkajs'
 const consumersCount = 2
 const endMsMax = 60_000
 
-export function consumeWithKafkajs(address: string, positions: Positions): Consumption {
+/** `rests`: so many times longer than usual between two sends. */
+export function consumeWithKafkajs(address: string, positions: Positions, rests = 1): Consumption {
   const kafka = new Kafka({
     clientId: 'consumers',
     brokers: address.split(','),
@@ -44,7 +45,7 @@ export function consumeWithKafkajs(address: string, positions: Positions): Consu
     connected()
     while (!stopped) {
       await producer.send({ topic, messages: Array.from({ length: 6 }, (_, i) => ({ value: `${i}` })) })
-      await sleep(20)
+      await sleep(20 * rests)
     }
     await producer.disconnect()
   }

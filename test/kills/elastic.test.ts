@@ -21,7 +21,6 @@ import { within } from '../support/waiting.ts'
 import { Clients, topicNames, topics } from './clients.ts'
 import { Fleet } from './fleet.ts'
 import { Operator } from './operator.ts'
-import { tableSet } from './table.ts'
 
 const { KILLS_ROUNDS = 5, KILLS_CHANCE = 1, KILLS_SEED = Date.now() % 1_000_000_000, KILLS_SET = '' } = process.env
 const [rounds, killChance, seed] = [Number(KILLS_ROUNDS), Number(KILLS_CHANCE), Number(KILLS_SEED)]
@@ -34,9 +33,9 @@ const set = {
   'offsets.topic.num.partitions': 3,
   'transaction.state.log.num.partitions': 3,
   'group.initial.rebalance.delay.ms': 0,
-  'remote.log.manager.task.interval.ms': 200,
-  'tidelog.store.metadata.ms': 500,
-  ...tableSet,
+  'remote.log.manager.task.interval.ms': 500,
+  'tidelog.store.metadata.ms': 1000,
+  'log.cleaner.backoff.ms': 500,
   ...Object.fromEntries(KILLS_SET.split(',').flatMap(each => (each === '' ? [] : [each.split('=', 2)]))),
 }
 

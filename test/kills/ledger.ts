@@ -95,7 +95,7 @@ export class LedgerWriter {
     const topics = [{ topic: ledger, partitions: [{ partition: 0, offset: String(number) }] }]
     await transaction.sendOffsets({ consumerGroupId: this.name, topics })
     // Most faults should find a transaction open.
-    await sleep(this.#prng.between(0, 120))
+    await sleep(this.#prng.between(0, 400))
     if (this.#prng.chance(abortedShare)) return await transaction.abort()
     this.outcomes[number] = 'unknown'
     await transaction.commit()
