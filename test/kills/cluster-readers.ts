@@ -9,6 +9,9 @@ import type { Place } from './history.ts'
 
 type Leaders = Pick<Machines, 'leaderOf'>
 
+/** kcat exits if its first metadata request takes five seconds, as it can when most bootstrap brokers are down. */
+export const kcatPatience = ['-m', '60']
+
 const readMsMax = 30_000
 
 /** Everything that there is, as the nodes that are up tell it. */
@@ -49,7 +52,7 @@ export function listenWithKcat(address: string, log: ReadLog, note: (what: strin
   const noReset = 'topic.auto.offset.reset=error'
   const settings = ['reconnect.backoff.max.ms=300', 'fetch.wait.max.ms=100', noReset].flatMap(each => ['-X', each])
   let complaint = 'nothing'
-  const where = ['-t', topic, '-p', String(partition), '-o', 'beginning']
+  const where = ['-t', topic, '-p', String(partition), '-o', 'beginning', ...kcatPatience]
   const child = spawnKcat(address, ['-C', '-E', '-u', '-q', ...where, '-f', '%o %s\n', ...settings])
   createInterface({ input: child.stderr }).on('line', line => {
     note(`kcat at ${topic}-${partition}: ${line}`)

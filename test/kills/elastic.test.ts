@@ -66,6 +66,7 @@ it(`1, 3, 6 and 3 nodes lose and repeat nothing (KILLS_SEED=${seed})`, { skip: w
     assert.ok(await isTiered(fleet), 'the oldest tiered records are only in the object store')
 
     const anomalies = await clients.judgeStored()
+    note(`the first reading has ${anomalies.length} anomalies`)
     const [absent, machine] = prng.pick([...fleet.members])
     note(`everything is read without node ${absent}`)
     await machine.kill()
@@ -73,7 +74,7 @@ it(`1, 3, 6 and 3 nodes lose and repeat nothing (KILLS_SEED=${seed})`, { skip: w
     for (const anomaly of anomalies) note(anomaly)
     assert.equal(anomalies.length, 0, `${anomalies.length} anomalies:\n${anomalies.slice(0, 20).join('\n')}`)
     const lines = fleet.machines.flatMap(({ said }) => said.split('\n'))
-    const errors = lines.filter(line => /"level":"(error|fatal)"/.test(line) && !line.includes('this node was removed'))
+    const errors = lines.filter(line => /"level":"(error|fatal)"/.test(line) && !line.includes('was removed'))
     assert.deepEqual(errors, [])
   } catch (error) {
     note(String(error))

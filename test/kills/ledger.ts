@@ -10,6 +10,7 @@ import type { Prng } from '../../src/base/prng.ts'
 import { sendByPartition } from '../support/kafkajs.ts'
 import { spawnKcat } from '../support/kcat.ts'
 import { eventually } from '../support/waiting.ts'
+import { kcatPatience } from './cluster-readers.ts'
 
 export const ledger = 'ledger'
 export const ledgerPartitions = [0, 1, 2]
@@ -117,7 +118,7 @@ export class LedgerReader {
       'reconnect.backoff.max.ms=300',
       'fetch.wait.max.ms=100',
     ].flatMap(each => ['-X', each])
-    const what = ['-t', ledger, '-o', 'beginning', '-f', '%p %s\n']
+    const what = ['-t', ledger, '-o', 'beginning', '-f', '%p %s\n', ...kcatPatience]
     this.#child = spawnKcat(address, ['-C', '-E', '-u', '-q', ...what, ...settings])
     createInterface({ input: this.#child.stderr }).on('line', line => {
       if (!/transport failure|FAIL/.test(line)) this.#complaint = line
