@@ -67,7 +67,7 @@ import { describeTopicPartitions } from './handlers/describe-topic-partitions.ts
 import { describeTransactions } from './handlers/describe-transactions.ts'
 import { electLeaders } from './handlers/elect-leaders.ts'
 import { endTxn } from './handlers/end-txn.ts'
-import { fetch } from './handlers/fetch.ts'
+import { fetch, readHere } from './handlers/fetch.ts'
 import { findCoordinator } from './handlers/find-coordinator.ts'
 import { heartbeat } from './handlers/heartbeat.ts'
 import { incrementalAlterConfigs } from './handlers/incremental-alter-configs.ts'
@@ -119,6 +119,7 @@ import { TopicMaker } from './request/topic-creation.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
 import type { CursorDoor } from './text/partition-cursor.ts'
 import { TakeServer } from './text/take-server.ts'
+import { Zones } from './zones/zones.ts'
 
 export const handlers: readonly Handler[] = [
   produce,
@@ -180,7 +181,6 @@ export const handlers: readonly Handler[] = [
 ]
 
 const served = handlers.map(({ api }) => api).sort((a, b) => a.key - b.key)
-const handlersByKey: ReadonlyMap<number, Handler> = new Map(handlers.map(handler => [handler.api.key, handler]))
 
 /**
  * No request waits longer, whatever timeout it states; but members that wait for the rest of their group, whose time for that
@@ -233,6 +233,9 @@ export interface RequestFacts {
 export class Broker implements AsyncDisposable {
   /** Of all requests since this broker was made. */
   readonly requests = new RequestStats()
+  /** Null without other nodes, or without an object store. */
+  readonly zones: Zones | null
+  readonly #handlers: ReadonlyMap<number, Handler>
   /** Of requests that no rule stops: of other nodes, and of the program that has this broker inside. */
   readonly #parts: DoorParts & OverviewParts
   readonly #quotas: ClientQuotas
@@ -276,7 +279,20 @@ export class Broker implements AsyncDisposable {
     const local = new LocalRouting({ storage, clock, groups, fetchWaits })
     const cluster =
       calls === null ? null : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local })
+    const objects = storage.archive?.relayObjects
+    const serve = (frame: Rope) =>
+      this.handlePeer(frame).catch(error => {
+        if (isFatal(error)) onFatal(error)
+        return null
+      })
+    const zones =
+      forwarder === null || objects === undefined
+        ? null
+        : new Zones({ storage, clock, random, forwarder, objects, readHere, serve })
+    this.zones = zones
+    this.#handlers = new Map(handlers.map(one => [one.api.key, zones?.withRelay(one) ?? one]))
     this.#parts = {
+      relaying: zones,
       served,
       storage,
       clock,
@@ -316,6 +332,7 @@ export class Broker implements AsyncDisposable {
     const forPeers = [
       ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
       outcomesHandler(transactions),
+      ...(zones?.peerHandlers ?? []),
       ...(this.#takes?.handlers ?? []),
       ...copyHandlers(storage),
       ...stagingHandlers(storage),
@@ -377,6 +394,7 @@ export class Broker implements AsyncDisposable {
   /** Answers what waits for something that will not come any more; what still comes is refused or fails. */
   async close(): Promise<void> {
     await this.handOver()
+    this.zones?.close()
     await this.#parts.cluster?.close()
     await this.#handOn()
     this.#leftOpen.close()
@@ -414,7 +432,7 @@ export class Broker implements AsyncDisposable {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
     const forPeers = connection === peerConnection ? this.#peerHandlers.get(apiKey) : undefined
     const ofTools = this.#toolHandlers.get(apiKey) ?? backupHandlers.get(apiKey)
-    const handler = handlersByKey.get(apiKey) ?? forPeers ?? ofTools
+    const handler = this.#handlers.get(apiKey) ?? forPeers ?? ofTools
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)

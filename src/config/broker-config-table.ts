@@ -48,6 +48,13 @@ const otherConfigs = [
     doc: 'Which replica serves a consumer with client.rack: one in its rack, or always the leader.',
   },
   {
+    name: 'tidelog.listener.zones',
+    type: 'string',
+    default: '',
+    items: { form: 'LISTENER:rack, separated by commas', pattern: /^[\w-]+:[^,]+(?:,[\w-]+:[^,]+)*$|^$/ },
+    doc: 'The zone of the clients of each listener, as LISTENER:rack. Nodes of that rack serve them for diskless topics.',
+  },
+  {
     name: 'connections.max.idle.ms',
     type: 'long',
     default: '600000',

@@ -34,6 +34,8 @@ export interface BrokerSettings {
   readonly rack: string | null
   /** Whether a leader sends consumers to a follower in their rack. */
   readonly followersServe: boolean
+  /** The zone of a listener's clients, by the listener's name in capitals. */
+  readonly listenerZones: ReadonlyMap<string, string>
   readonly requestBytesMax: number
   /** -1 for never. */
   readonly connectionIdleMsMax: number
@@ -337,6 +339,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       deleteTopics: flag('delete.topic.enable'),
       rack: given.get('broker.rack') || null,
       followersServe: given.get('replica.selector.class') !== 'leader',
+      listenerZones: listenerZonesIn(given.get('tidelog.listener.zones') ?? ''),
       requestBytesMax: number('socket.request.max.bytes'),
       connectionIdleMsMax: number('connections.max.idle.ms'),
       sessionMsMax: number('connections.max.reauth.ms'),
@@ -414,6 +417,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         ackMs: number('tidelog.store.ack.ms'),
         journalObjectBytes: archiveSettings.journalObjectBytes,
         sharedBytes: number('tidelog.store.shared.bytes'),
+        relayObjectBytesMin: archiveSettings.relayObjectBytesMin,
         sharedMs: archiveSettings.sharedMs,
         cacheBytes: number('tidelog.store.cache.bytes'),
         metadataMs: number('tidelog.store.metadata.ms'),
@@ -440,6 +444,13 @@ function tokenSettings(
 }
 
 /** Kafka's default, which nobody has to have set, is none of ours. */
+function listenerZonesIn(text: string): ReadonlyMap<string, string> {
+  const colon = (item: string) => item.indexOf(':')
+  return new Map(
+    listItems(text).map(item => [item.slice(0, colon(item)).toUpperCase(), item.slice(colon(item) + 1).trim()]),
+  )
+}
+
 function mechanismsIn(text: string): readonly SaslMechanism[] {
   const ours = listItems(text).filter(item => item !== 'GSSAPI')
   const all = brokerDefinitions.get('sasl.enabled.mechanisms')!.default!

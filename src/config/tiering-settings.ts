@@ -26,6 +26,8 @@ export interface ArchiveSettings {
   readonly sharedMs: number
   /** Beyond this, cache copies of uploaded stored segments are deleted. */
   readonly cacheBytes: number
+  /** Relayed bytes cross zones in objects of at least this size. Below it, a put costs more than the network does. */
+  readonly relayObjectBytesMin: number
 }
 
 export const archiveSettings: ArchiveSettings = {
@@ -43,5 +45,6 @@ export const archiveSettings: ArchiveSettings = {
   journalObjectBytes: 8 << 20,
   sharedBytes: 128 << 20,
   sharedMs: 60_000,
+  relayObjectBytesMin: 256 << 10,
   cacheBytes: 8 * 2 ** 30,
 }

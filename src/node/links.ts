@@ -59,6 +59,8 @@ export class Links {
   readonly #links = new Map<NodeId, Link>()
   /** Whether one node knows where the other is. A connection begins when one of the two does; `meet` looks again. */
   finds: (from: NodeId, to: NodeId) => boolean = () => true
+  /** Told of the size of every message, call and response. */
+  onBytes: (from: NodeId, to: NodeId, bytes: number) => void = () => {}
   /** Nodes of different sides do not reach each other. */
   #sides: ReadonlyMap<NodeId, number> = new Map()
   /** Nor do these two, until the next `part`. */
@@ -206,6 +208,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
     const sender = this.#self?.peer
     if (connection?.state !== 'up' || sender === undefined) return
     const frame = copyOf(encodePeerMessage(message, version), this.#links.memory)
+    this.#links.onBytes(this.nodeId, to, frame.length)
     this.#links.carry(this.nodeId, to, () => {
       if (connection.state === 'up') {
         const arrived = readPeerFrame({ ...frame, ...sliceRope(frame, frameLengthBytes, frame.length) })
@@ -223,6 +226,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
     }
     const { memory } = this.#links
     const frame = copyOf(request, memory)
+    this.#links.onBytes(this.nodeId, to, frame.length)
     return new Promise((resolve, reject) => {
       const fail = (why: string) => {
         timer.cancel()
@@ -244,6 +248,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
           answer => {
             const copy = answer === null ? emptyRope : copyOf(answer, memory)
             answer?.release?.()
+            this.#links.onBytes(to, this.nodeId, copy.length)
             this.#links.carry(to, this.nodeId, () => answered(copy))
           },
           () => this.#links.carry(to, this.nodeId, () => fail('another node failed to respond')),

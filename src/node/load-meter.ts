@@ -1,8 +1,8 @@
 /** Measures the traffic of the partitions that this node writes, for the balancer, and keeps what the controller last said of the balance. */
 import type { Chain } from '../chain/core.ts'
-import type { PartitionId } from '../chain/segment.ts'
 import {
   type BalanceStatus,
+  type BusyPartition,
   busiestMax,
   type LoadReport,
   reportMs,
@@ -23,6 +23,23 @@ interface Meter {
   bytesIn: number
   bytesOut: number
   seconds: number
+  fromZones?: Map<string, { counted: number; bytes: number }>
+}
+
+/** A zone must send this share of a partition's bytes, and for this long, before the partition should be written there. */
+const mainShare = 0.6
+const mainSecondsMin = 5
+
+function mainZone(meter: Meter, counters: ReadonlyMap<string, number>, kept: number): string {
+  meter.fromZones ??= new Map()
+  let main = ''
+  for (const [zone, counted] of counters) {
+    const before = meter.fromZones.get(zone) ?? { counted, bytes: 0 }
+    const bytes = before.bytes * kept + counted - before.counted
+    meter.fromZones.set(zone, { counted, bytes })
+    if (bytes > mainShare * meter.bytesIn && meter.seconds >= mainSecondsMin) main = zone
+  }
+  return main
 }
 
 type Metered = Pick<NodeView, 'ports' | 'isAlone'> & { readonly chain: Chain | null }
@@ -64,7 +81,7 @@ export class LoadMeter {
     const { chain, ports } = this.#node
     const sample = ++this.#sample
     const kept = Math.exp(-elapsedMs / memoryMs)
-    const busy: { partition: PartitionId; bytes: number }[] = []
+    const busy: BusyPartition[] = []
     let [bytesIn, bytesOut] = [0, 0]
     for (const { partition, phase } of chain?.writers.values() ?? []) {
       const counters = phase === 'stopped' ? undefined : ports.trafficOf?.(partition)
@@ -87,7 +104,8 @@ export class LoadMeter {
       const rateOut = Math.round(meter.bytesOut / meter.seconds)
       bytesIn += rateIn
       bytesOut += rateOut
-      if (rateIn + rateOut > 0) busy.push({ partition, bytes: rateIn + rateOut })
+      const zone = counters.fromZones == null ? '' : mainZone(meter, counters.fromZones, kept)
+      if (rateIn + rateOut > 0) busy.push({ partition, bytes: rateIn + rateOut, zone })
     }
     return { bytesIn, bytesOut, busiest: busy.sort((a, b) => b.bytes - a.bytes).slice(0, busiestMax) }
   }

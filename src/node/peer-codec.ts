@@ -41,7 +41,10 @@ const refusal = string as unknown as Type<Refusal | ''>
 const partition = struct({ topicId: uuid, index: int32 })
 
 const throughput = { bytesIn: int64, bytesOut: int64 }
-const loadReport = struct({ ...throughput, busiest: array(struct({ partition, bytes: int64 })) })
+const loadReport = struct({
+  ...throughput,
+  busiest: array(struct({ partition, bytes: int64, zone: tagged(0, 0, string, '') })),
+})
 const balanceStatus = struct({
   loads: array(struct({ nodeId, ...throughput })),
   moves: array(struct({ partition, from: nodeId, to: nodeId })),

@@ -178,7 +178,9 @@ const ownMessages: Fields<OwnMessage> = {
       fc.record({
         bytesIn: count,
         bytesOut: count,
-        busiest: fc.array(fc.record({ partition, bytes: count }), { maxLength: 3 }),
+        busiest: fc.array(fc.record({ partition, bytes: count, zone: fc.constantFrom('', 'eu-west-1a') }), {
+          maxLength: 3,
+        }),
       }),
     ),
   }),

@@ -11,7 +11,7 @@ import type { SegmentStore } from '../chain/store.ts'
 import type { ControllerSettings } from '../cluster/control/controller.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
-import type { BalanceStatus, Throughput } from '../cluster/control/load-reports.ts'
+import type { BalanceStatus, TrafficCounters } from '../cluster/control/load-reports.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { Clock } from '../io/clock.ts'
@@ -33,7 +33,7 @@ export interface NodePorts {
   readonly store: NodeStore
   readonly hooks: NodeHooks
   /** The bytes that clients have produced to a partition and fetched from it here so far; always the same object. */
-  readonly trafficOf?: (partition: PartitionId) => Throughput | undefined
+  readonly trafficOf?: (partition: PartitionId) => TrafficCounters | undefined
   /** Sees what the cores do. Production has none. */
   readonly observer?: NodeObserver
 }

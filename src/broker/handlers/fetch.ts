@@ -31,6 +31,7 @@ import {
   partitionsByKey,
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
+import { type ReadHere, zoneOf } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -52,11 +53,10 @@ export const fetch = handler({
   async handle(request: FetchRequest, context): Promise<FetchResponse> {
     const plan = planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
-    const read = await find(plan.partitions, request, context)
-    for (const { release } of read) if (release !== undefined) context.releases.push(release)
-    const { isLeased } = context.parts.storage
-    const isInDoubt = read.some(one => needsConfirmation(one, isLeased))
-    const found = isInDoubt ? await confirmed(read, plan.partitions, request, context) : read
+    const mayBeRelayed = request.rackId !== '' || zoneOf(context) !== null
+    const relayed = mayBeRelayed ? context.parts.relaying?.read(plan.partitions, request, context) : null
+    const found = await (relayed ?? readHere(plan.partitions, request, context))
+    for (const { release } of found) if (release !== undefined) context.releases.push(release)
     const told = plan.session === null ? found : newsOf(plan, plan.session, found)
     const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
     const responses = answers(plan.partitions, told, request.isolationLevel, hints)
@@ -147,6 +147,21 @@ function forgottenKeys({ forgottenTopicsData }: FetchRequest): string[] {
   )
 }
 
+/** Of partitions that this node leads or follows. The caller releases the records. */
+export const readHere: ReadHere = async (partitions, request, context) => {
+  const read = await find(partitions, request, context)
+  const { isLeased } = context.parts.storage
+  if (!read.some(one => needsConfirmation(one, isLeased))) return read
+  try {
+    const found = await confirmed(read, partitions, request, context)
+    for (const [place, one] of read.entries()) if (found[place] !== one) one.release?.()
+    return found
+  } catch (error) {
+    for (const { release } of read) release?.()
+    throw error
+  }
+}
+
 async function find(
   partitions: readonly FetchPartition[],
   request: FetchRequest,
@@ -165,7 +180,8 @@ async function find(
   if (rackId !== '') await whenStableKnown(wanted)
   const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
-  const { signal, answerMemory } = context.connection
+  const { answerMemory } = context.connection
+  const signal = context.endOfWait ?? context.connection.signal
   // Where memory is short there is no more to wait for than it has room for.
   const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
   let found = await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)

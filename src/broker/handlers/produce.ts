@@ -9,6 +9,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
+import type { Rope } from '../../base/rope.ts'
 import { isFatal } from '../../engine/api/faults.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -16,10 +17,11 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ProduceRequest, ProduceResponse } from '../../wire/messages/produce.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
+import { readBatchHeaderOfRope, transactionalBit } from '../../wire/record-batch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import {
   appendBatch,
+  appendInTransaction,
   failedAppend,
   noPartition,
   type RefusedAppend,
@@ -28,6 +30,7 @@ import {
   timedOutAppend,
 } from '../records/append.ts'
 import type { BatchPlace, ProduceOrder } from '../records/produce-order.ts'
+import { type Relaying, ZoneView } from '../request/client-zone.ts'
 import { peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -45,13 +48,6 @@ const leaderHintsSince = 10
 /** A sync takes longer than Kafka's append to the page cache: a client that allows less is given this much all the same. */
 const waitMsMin = 1_000
 
-/** From here on a partition comes into the transaction with its first batch (KIP-890). */
-const addsSince = 12
-
-const noTransactionalId: RefusedAppend = {
-  error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
-  message: 'A transactional batch came in a request without a transactional id.',
-}
 const notTheirs: RefusedAppend = {
   error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
   message: 'Not authorised for the transactional id.',
@@ -69,9 +65,10 @@ export const produce = handler({
     const appends = new Appends(hasOrder ? produceOrders.of(context.connection) : null)
     const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
     const untilMs = clock.monotonicMs() + waitMs
+    const view = ZoneView.of(context)
     let topics: TopicAppends[] = []
     try {
-      topics = request.topicData.map(topic => appendTopic(topic, request, context, appends, untilMs))
+      topics = request.topicData.map(topic => appendTopic(topic, request, context, appends, untilMs, view))
       await appends.settled(clock, waitMs)
       if (appends.areStored) context.releaseRequest?.()
     } finally {
@@ -139,6 +136,7 @@ function appendTopic(
   context: RequestContext,
   appends: Appends,
   untilMs: number,
+  view: ZoneView | null,
 ): TopicAppends {
   const topic = findTopic(context, accessRules.produce, context.version >= 13, name, topicId)
   const refusal = refuseRequest(request) ?? (typeof topic === 'string' ? null : refuseTopic(topic))
@@ -147,34 +145,67 @@ function appendTopic(
     const place = appends.place(context.version >= 13 ? topicId : name, index)
     const one: Appended = { index, place, outcome: timedOutAppend }
     const partition = findPartition(context, topic, index, -1)
+    const zoned = view === null || refusal !== null || typeof topic === 'string' ? undefined : topic.partitions[index]
+    const relayed = view && zoned && relayBatch({ partition: zoned, records, place }, view, request, context, untilMs)
     if (refusal !== null) one.outcome = refusal
+    else if (relayed instanceof Promise) appends.add(one, relayed)
+    else if (relayed != null) conclude(one, relayed)
     else if (rules === null || typeof topic === 'string' || typeof partition === 'string') {
       const header = place === null || records === null ? null : readBatchHeaderOfRope(records)
       if (header !== null) place?.order.arrive(place, header, null)
       conclude(one, noPartition(partition as Refused))
     } else {
       const acks = request.acks as Acks
-      const inTransaction = (batch: Batch) => appendInTransaction(topic.name, partition, batch, request, context)
+      const inTransaction = (batch: Batch) => appendIfAuthorized(topic.name, partition, batch, request, context)
       const appending = appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
       if (appending instanceof Promise) appends.add(one, appending)
       else conclude(one, appending)
+      if (view !== null && partition.isStored === true && appending instanceof Promise)
+        context.parts.relaying?.noteOwnAppend(context.connection, partition, appending)
     }
     return one
   })
   return { name, topicId, appended }
 }
 
-function appendInTransaction(
+function appendIfAuthorized(
   topic: string,
   partition: PartitionStore,
   batch: Batch,
-  { transactionalId, acks }: ProduceRequest,
-  { parts, principal, version }: RequestContext,
+  request: ProduceRequest,
+  context: RequestContext,
 ): RefusedAppend | Promise<AppendOutcome> {
-  if (transactionalId === null) return noTransactionalId
-  if (!parts.access.check(principal, accessRules.endTxn, transactionalId)) return notTheirs
-  const adds = version >= addsSince
-  return parts.transactionalAppends.append({ transactionalId, topic, partition, batch, acks: acks as Acks, adds })
+  if (!mayUseId(request, context)) return notTheirs
+  const asked = { transactionalId: request.transactionalId, topic, partition, batch, acks: request.acks as Acks }
+  return appendInTransaction(context.parts.transactionalAppends, asked, context.version)
+}
+
+function mayUseId({ transactionalId }: ProduceRequest, { parts, principal }: RequestContext): boolean {
+  return transactionalId === null || parts.access.check(principal, accessRules.endTxn, transactionalId)
+}
+
+/** For a client with a zone. Null if the batch is handled as that of any other client. */
+function relayBatch(
+  { partition, records, place }: { partition: PartitionStore; records: Rope | null; place: BatchPlace | null },
+  view: ZoneView,
+  request: ProduceRequest,
+  context: RequestContext,
+  untilMs: number,
+): RefusedAppend | Promise<AppendOutcome> | null {
+  const relaying = context.parts.relaying as Relaying
+  const wouldOvertake = relaying.isAtFormerWriter(context.connection, partition)
+  if (!wouldOvertake && !view.isRelayedHere(partition)) {
+    if (partition.isStored === true) partition.noteZone?.(view.zone, records?.length ?? 0)
+    return null
+  }
+  const header = records === null ? null : readBatchHeaderOfRope(records)
+  const refusal = header === null ? null : (place?.order.arrive(place, header, null) ?? null)
+  if (refusal !== null) return refusal
+  if (wouldOvertake) return noPartition('NOT_LEADER_OR_FOLLOWER')
+  const isTransactional = header !== null && (header.attributes & transactionalBit) !== 0
+  if (isTransactional && !mayUseId(request, context)) return notTheirs
+  const transactionalId = isTransactional ? request.transactionalId : null
+  return relaying.append({ partition, records, acks: request.acks as Acks, transactionalId, untilMs }, context)
 }
 
 function refuseRequest({ acks }: ProduceRequest): Outcome | null {

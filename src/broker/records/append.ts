@@ -3,10 +3,19 @@
  * checksum and limits, transactions. Nothing here waits, so that offsets follow the order of the calls.
  */
 import { type Rope, sliceRope } from '../../base/rope.ts'
-import type { Acks, AppendOutcome, Batch, PartitionStore, RecordError, Topic } from '../../engine/api/storage.ts'
+import type {
+  Acks,
+  AppendOutcome,
+  Batch,
+  BatchOrder,
+  PartitionStore,
+  RecordError,
+  Topic,
+} from '../../engine/api/storage.ts'
 import { recordErrorsMax } from '../../engine/partition/record-validation.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
+  type BatchHeader,
   batchHeaderBytes,
   codecOfBatch,
   noTimestamp,
@@ -16,9 +25,18 @@ import {
 import { walkRecords } from '../../wire/records.ts'
 import { isTimely, whyUntimely } from '../../wire/timestamp-rules.ts'
 import { type BatchRules, type RefusedBatch, validateBatch } from '../../wire/validate-batch.ts'
-import type { BatchPlace } from './produce-order.ts'
+import type { TransactionalAppends, TransactionalBatch } from './transactional-appends.ts'
 
 export type RefusedAppend = Exclude<AppendOutcome, { readonly error: 'NONE' }>
+
+/** A batch's place among those of its client's connection, on this node or on a relay. */
+export interface OrderedPlace extends BatchOrder {
+  readonly order: {
+    readonly id: number
+    /** Returns the refusal that the batch shares with an earlier one. */
+    arrive(place: OrderedPlace, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
+  }
+}
 
 export const timedOutAppend: RefusedAppend = {
   error: 'REQUEST_TIMED_OUT',
@@ -30,6 +48,25 @@ export const failedAppend: RefusedAppend = { error: 'UNKNOWN_SERVER_ERROR', mess
 const noTransactionsHere: RefusedAppend = {
   error: 'INVALID_TXN_STATE',
   message: 'Transactional batches must be sent with the Kafka protocol.',
+}
+
+const noTransactionalId: RefusedAppend = {
+  error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+  message: 'A transactional batch came in a request without a transactional id.',
+}
+
+/** From this version of Produce on, a partition comes into the transaction with its first batch (KIP-890). */
+const addsSince = 12
+
+/** The caller has checked that the client may use the transactional id. */
+export function appendInTransaction(
+  appends: TransactionalAppends,
+  asked: Omit<TransactionalBatch, 'adds' | 'transactionalId'> & { readonly transactionalId: string | null },
+  produceVersion: number,
+): RefusedAppend | Promise<AppendOutcome> {
+  const { transactionalId } = asked
+  if (transactionalId === null) return noTransactionalId
+  return appends.append({ ...asked, transactionalId, adds: produceVersion >= addsSince })
 }
 
 /** What groups and transactions write about themselves comes from coordinators, which do not come this way. */
@@ -63,7 +100,7 @@ export function appendBatch(
   kafka: {
     readonly untilMs: number
     /** Null where the batch has no order to keep. */
-    readonly place: BatchPlace | null
+    readonly place: OrderedPlace | null
     readonly inTransaction: (batch: Batch) => RefusedAppend | Promise<AppendOutcome>
   } | null = null,
 ): RefusedAppend | Promise<AppendOutcome> {

@@ -13,7 +13,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
 /** Errors after which a client sends the same batch again, and which are not about its content. */
-const retriable: ReadonlySet<KafkaErrorName> = new Set([
+export const retriable: ReadonlySet<KafkaErrorName> = new Set([
   'UNKNOWN_TOPIC_OR_PARTITION',
   'UNKNOWN_TOPIC_ID',
   'NOT_LEADER_OR_FOLLOWER',

@@ -18,6 +18,7 @@ import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
 import type { ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
+import type { Relaying } from './client-zone.ts'
 import type { ReadReferrals } from './nearest-replica.ts'
 import type { TopicMaker } from './topic-creation.ts'
 
@@ -54,6 +55,8 @@ export interface RequestContext {
   readonly releases: (() => void)[]
   /** Says that nobody looks at the request's bytes any more, so that their memory is used again. Never called: it is not. */
   readonly releaseRequest?: (() => void) | undefined
+  /** Ends the wait of a fetch, in place of the connection's signal. */
+  readonly endOfWait?: AbortSignal
   readonly parts: BrokerParts
 }
 
@@ -72,6 +75,8 @@ export interface BrokerParts {
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: FetchWaits
   readonly readReferrals: ReadReferrals
+  /** Null or left out without other nodes, or without an object store. */
+  readonly relaying?: Relaying | null
   readonly topicMaker: TopicMaker
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator

@@ -3,6 +3,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
+import { type ZonedAsker, ZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
 
 /** Who asks, of which broker. */
@@ -74,11 +75,15 @@ export type PartitionFinder = (
 ) => PartitionStore | KafkaErrorName
 
 /** Tells where partitions are, as Metadata and DescribeTopicPartitions do; for the length of one request. */
-export function partitionDescriber({ parts }: Pick<Asker, 'parts'>) {
+export function partitionDescriber(asker: ZonedAsker) {
+  const { parts } = asker
+  const ownZone = ZoneView.of(asker)
+  const rack = ownZone === null ? (parts.relaying?.rackOf(asker) ?? null) : null
+  const view = rack === null ? ownZone : new ZoneView(asker, rack)
   const alive = new Set<number>()
   for (const { nodeId, isUp } of parts.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)
-  return ({ index, leader, leaderEpoch, replicas, inSyncReplicas }: PartitionStore) => {
+  const describe = ({ index, leader, leaderEpoch, replicas, inSyncReplicas }: PartitionStore) => {
     const isLed = alive.has(leader)
     return {
       errorCode: isLed ? kafkaErrors.NONE : kafkaErrors.LEADER_NOT_AVAILABLE,
@@ -89,5 +94,14 @@ export function partitionDescriber({ parts }: Pick<Asker, 'parts'>) {
       isrNodes: inSyncReplicas,
       offlineReplicas: replicas.filter(isGone),
     }
+  }
+  if (view === null) return describe
+  return (partition: PartitionStore) => {
+    const plain = describe(partition)
+    const relay = view.relayOf(partition)
+    if (relay === null) return plain
+    // A rack is known from fetches only: the leader stays, and refers the consumer to the relay as to a follower.
+    const nodes = ownZone === null ? [partition.leader, relay] : [relay]
+    return { ...plain, leaderId: nodes[0] as number, replicaNodes: nodes, isrNodes: nodes, offlineReplicas: [] }
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { ZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
 import { type NodeEndpoint, nodeSeenBy } from './nodes.ts'
 
@@ -23,7 +24,9 @@ export class LeaderHints {
     const { storage } = this.#context.parts
     const partition = (storage.topicByName(name) ?? storage.topicById(id))?.partitions[index]
     if (partition === undefined) return null
-    const { leader: leaderId, leaderEpoch } = partition
+    const { leader, leaderEpoch } = partition
+    // A client that was sent to the writer would stay there, across zones.
+    const leaderId = ZoneView.of(this.#context)?.relayOf(partition) ?? leader
     const node = nodeSeenBy(this.#context, leaderId)
     if (node !== null) this.#nodes.set(leaderId, node)
     return { currentLeader: { leaderId, leaderEpoch } }

@@ -10,6 +10,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Found, nothingFound, notWanted, type Wanted } from '../records/fetch-read.ts'
+import { ZoneView, zoneOf } from './client-zone.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
 
@@ -44,8 +45,11 @@ export class ReadReferrals {
       const { partition, from } = want
       // Only the leader can say that an offset is out of range.
       if (partition === null || from < partition.logStartOffset || from > partition.highWatermark) return want
-      const candidates = partition.readReplicas?.(from).filter(nodeId => near.has(nodeId)) ?? []
+      const relay = partition.isStored === true ? relayFor(partition, rack, context) : null
+      const candidates =
+        relay === null ? (partition.readReplicas?.(from).filter(nodeId => near.has(nodeId)) ?? []) : [relay]
       if (candidates.length === 0 || !this.#mayRefer(context.connection, partition, want)) return want
+      if (relay !== null) context.parts.relaying?.noteRack(context, rack)
       const { highWatermark, lastStableOffset, logStartOffset, index } = partition
       const ends = { highWatermark, lastStableOffset: lastStableOffset ?? -1, logStartOffset }
       const referral = { ...referralTo(candidates[index % candidates.length]!), ...ends }
@@ -65,6 +69,12 @@ export class ReadReferrals {
     referrals.set(partition, { from, leaderEpoch, atMs: nowMs, staysUntilMs: null })
     return true
   }
+}
+
+/** A diskless partition has no followers, and a relay takes their place. Another source of the client's zone goes before its rack. */
+function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
+  const isByRack = context.parts.relaying != null && zoneOf(context) === null
+  return isByRack ? new ZoneView(context, rack).relayOf(partition) : null
 }
 
 /** Whether this node, as a follower, would serve a consumer of that rack. */

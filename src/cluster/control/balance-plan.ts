@@ -15,6 +15,8 @@ export interface WrittenPartition {
   /** A second, in and out. */
   readonly bytes: number
   readonly isMovable: boolean
+  /** The zone that most of its records come from. */
+  readonly zone?: string | undefined
 }
 
 export interface WriterMove {

@@ -24,13 +24,20 @@ class World {
   controller
   /** Bytes a second of each partition. Reports are up to 5 % off. */
   rates: number[]
+  /** The zone that the records of each partition come from. */
+  zones: string[] = []
   mostAtOnce = 0
   repairs = 0
   nowMs = 0
 
-  constructor(nodes: number, partitions: number, settings: Partial<ControllerSettings> = {}) {
+  constructor(
+    nodes: number,
+    partitions: number,
+    settings: Partial<ControllerSettings> = {},
+    racks: string[] = Array(nodes).fill(''),
+  ) {
     this.controller = createController({ ...defaultControllerSettings, ...settings })
-    this.cluster.withNodes(...Array(nodes).fill(''))
+    this.cluster.withNodes(...racks)
     this.cluster.apply({ do: 'setFeatureLevel', level: elastic })
     this.cluster.createTopic(1, partitions)
     this.partitions = this.cluster.metadata.allPartitions()
@@ -79,7 +86,11 @@ class World {
 
   #report(nodeId: NodeId): void {
     const all = this.written(nodeId).map(partition => {
-      return { partition, bytes: this.rates[partition.index]! * (0.95 + 0.1 * this.prng.float()) }
+      return {
+        partition,
+        zone: this.zones[partition.index] ?? '',
+        bytes: this.rates[partition.index]! * (0.95 + 0.1 * this.prng.float()),
+      }
     })
     const bytesIn = all.reduce((sum, { bytes }) => sum + bytes, 0)
     const busiest = all.sort((a, b) => b.bytes - a.bytes).slice(0, busiestMax)
@@ -139,6 +150,26 @@ describe('the balancer', () => {
     world.controller = createController(defaultControllerSettings)
     world.run(1_800_000)
     assert.deepEqual(world.moves.slice(length), [])
+  })
+
+  it('moves partitions to the zone of their producers as far as the balance allows, and then rests', () => {
+    const racks = ['a', 'b', 'c', 'a', 'b', 'c']
+    for (const [zones, atHome] of [
+      ['abc', 60],
+      ['a', 20],
+    ] as const) {
+      const world = new World(6, 60, {}, racks)
+      world.rates.fill(3 * mb)
+      world.run(10_000)
+      world.zones = world.partitions.map(({ index }) => zones[Math.floor((index * zones.length) / 60)]!)
+      world.run(700_000)
+      const isAtHome = (one: PartitionId) => racks[world.cluster.last(one).writer - 1] === world.zones[one.index]
+      assert.equal(world.partitions.filter(isAtHome).length, atHome)
+      assert.ok(world.spread < 0.1, `${world.spread}`)
+      const { length } = world.moves
+      world.run(700_000)
+      assert.deepEqual(world.moves.slice(length), [])
+    }
   })
 
   it('leaves a partition that is too hot for any node, and its quiet neighbours', () => {

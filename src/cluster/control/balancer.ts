@@ -20,8 +20,9 @@ import type { Topic } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
 import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
 import type { ControllerSettings, Round } from './controller.ts'
-import { type BalanceStatus, type LoadReport, reportMs } from './load-reports.ts'
+import { type BalanceStatus, type BusyPartition, type LoadReport, reportMs } from './load-reports.ts'
 import { placeNext } from './placement.ts'
+import { planZones } from './zone-moves.ts'
 
 /** The metadata remembers 1,024 outcomes, and other commands need their share. */
 export const movesMax = 256
@@ -274,23 +275,29 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
     .join()
   const byBytes = isMeasured && (due === 'writers' || writers.some(isLongOff))
   const byCount = due === 'writers' || counts !== settled.counts
-  if (!byBytes && !byCount) return
+  const racks = new Map(writers.map(nodeId => [nodeId, round.metadata.nodes.get(nodeId)?.rack ?? '']))
+  const isAway = (nodeId: NodeId) =>
+    reports.get(nodeId)?.busiest.some(({ zone }) => zone !== '' && zone !== racks.get(nodeId)) === true
+  const byZone = isMeasured && writers.some(isAway)
+  if (!byBytes && !byCount && !byZone) return
   settled.counts = counts
   for (const moved of Object.values(balancer.moved)) {
     for (const [key, atMs] of moved) if (nowMs - atMs >= coolDownMs) moved.delete(key)
   }
-  const mayMove = writers.length > 1 && (byBytes || isUneven(writers.map(nodeId => loadOf(loads, nodeId).writers)))
+  const mayMove =
+    writers.length > 1 && (byBytes || byZone || isUneven(writers.map(nodeId => loadOf(loads, nodeId).writers)))
   const partitions = mayMove ? writtenPartitions(balancer, round, view, isMeasured) : []
-  balancer.queue = planWriters(writers, partitions, { byBytes, byCount }).reverse()
+  const evening = planWriters(writers, partitions, { byBytes, byCount })
+  balancer.queue = (evening.length === 0 && byZone ? planZones(racks, partitions) : evening).reverse()
   balancer.due = byCount || balancer.queue.length > 0 ? 'replicas' : null
 }
 
 /** A partition that is not among the busiest of its node counts as an equal part of the rest. */
 function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, isMeasured: boolean) {
-  const known = new Map<PartitionKey, number>()
+  const known = new Map<PartitionKey, BusyPartition>()
   const rest = new Map<NodeId, number>()
   for (const [nodeId, { bytesIn, bytesOut, busiest }] of isMeasured ? balancer.reports : []) {
-    for (const { partition, bytes } of busiest) known.set(partitionKey(partition), bytes)
+    for (const busy of busiest) known.set(partitionKey(busy.partition), busy)
     const left = busiest.reduce((sum, { bytes }) => sum - bytes, bytesIn + bytesOut)
     rest.set(nodeId, Math.max(left, 0) / Math.max(loadOf(round.loads, nodeId).writers - busiest.length, 1))
   }
@@ -302,7 +309,8 @@ function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, 
       partition,
       writer: segment.writer,
       replicas: segment.replicas.map(({ nodeId }) => nodeId),
-      bytes: known.get(key) ?? rest.get(segment.writer) ?? 0,
+      zone: known.get(key)?.zone,
+      bytes: known.get(key)?.bytes ?? rest.get(segment.writer) ?? 0,
       isMovable: isFree(record, view) && !balancer.moved.writer.has(key),
       position: positionOf(partition, topic),
     })

@@ -8,9 +8,22 @@ export interface Throughput {
   readonly bytesOut: number
 }
 
+/** What a partition has counted since its node started. */
+export interface TrafficCounters extends Throughput {
+  /** Bytes produced by clients with a zone, where the partition is diskless. */
+  readonly fromZones?: ReadonlyMap<string, number> | null
+}
+
+export interface BusyPartition {
+  readonly partition: PartitionId
+  readonly bytes: number
+  /** The zone that most of its records come from; empty for none. */
+  readonly zone: string
+}
+
 export interface LoadReport extends Throughput {
   /** The partitions with the most bytes a second, in and out together. */
-  readonly busiest: readonly { readonly partition: PartitionId; readonly bytes: number }[]
+  readonly busiest: readonly BusyPartition[]
 }
 
 export const reportMs = 1000

@@ -34,6 +34,10 @@ export const peerKeys = {
   nodeHealth: 20_028,
   changeNode: 20_036,
   listNodes: 20_040,
+  deliver: 20_054,
+  relayedAppend: 20_055,
+  relayedRead: 20_056,
+  clientRack: 20_057,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -1,5 +1,6 @@
 /** What the broker's internal requests need from the engine's background services: compaction, repair, tiered storage, health and recovery. */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
+import type { Rope } from '../../base/rope.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import type { SealBody } from '../../log/seal-file.ts'
 import type { Staged } from '../../node/staged-copies.ts'
@@ -12,6 +13,21 @@ export interface Sweeping {
   readonly isLeader: boolean
   readonly figures: SweepFigures
   goOn(): void
+}
+
+/** Where relayed requests and responses cross zones. Objects last for a minute. */
+export interface RelayStore {
+  readonly limits: {
+    /** Between two objects, unless one reaches its largest size. */
+    readonly intervalMs: number
+    readonly objectBytesMin: number
+    readonly objectBytesMax: number
+    /** Of what one node reads from an object. */
+    readonly partBytesMin: number
+  }
+  /** Resolves to the key of the new object. */
+  put(body: Rope): Promise<string>
+  get(key: string, from: number, length: number): Promise<Rope>
 }
 
 export interface SweepFigures {

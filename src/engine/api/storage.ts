@@ -29,6 +29,7 @@ import type { SecurityStore } from './security-store.ts'
 import type {
   CorruptionReport,
   RecoveryService,
+  RelayStore,
   RepairService,
   ReplicaReceiver,
   Sweeping,
@@ -108,6 +109,7 @@ export interface Storage {
   /** Who is told by the controller what to bring into the object store; null where there is none. */
   readonly archive?: {
     readonly uploader: UploadService
+    readonly relayObjects?: RelayStore
     readonly problem: string | null
     readonly warning: string | null
   } | null
@@ -288,6 +290,10 @@ export interface PartitionStore {
   readonly isReady: boolean
   /** No other node can have taken it over, even if this node has no lease: it is standalone, or leads with the only replica. */
   readonly isIrreplaceable: boolean
+  /** Its newest segment is diskless. */
+  readonly isStored?: boolean
+  /** Counts bytes that a client of that zone has produced, for the balancer. */
+  noteZone?(zone: string, bytes: number): void
   /** This node is a follower that may serve consumers. Left out where there are no followers. */
   readonly isReadReplica?: boolean
   /** On a follower whose last stable offset is null: tries to find it out. */

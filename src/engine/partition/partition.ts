@@ -155,6 +155,15 @@ export class Partition implements PartitionStore {
     return this.#state.last?.journal !== undefined
   }
 
+  noteZone(zone: string, bytes: number): void {
+    const { traffic } = this.#state
+    traffic.fromZones ??= new Map()
+    const before = traffic.fromZones.get(zone)
+    // Clients choose the name, so only those of racks are kept.
+    if (before === undefined && ![...this.#state.node.metadata.nodes.values()].some(({ rack }) => rack === zone)) return
+    traffic.fromZones.set(zone, (before ?? 0) + bytes)
+  }
+
   get isReady(): boolean {
     return this.#state.isReady
   }

@@ -47,7 +47,7 @@ export class PartitionState {
   readonly log: PartitionLog
   /** Null without an object store. */
   readonly archived: ArchivedReads | null
-  readonly traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0 }
+  readonly traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0, fromZones: null as Map<string, number> | null }
   readonly #listeners = new Set<() => void>()
   #isClosed = false
 

@@ -13,7 +13,7 @@ import type { Lifetime } from './lifetime.ts'
 import { RequestGate } from './request-gate.ts'
 
 /** What a request is for. */
-export type StoreUse = 'upload' | 'read' | 'metadata' | 'delete' | 'scrub' | 'journal'
+export type StoreUse = 'upload' | 'read' | 'metadata' | 'delete' | 'scrub' | 'journal' | 'relay'
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 
 const operations: readonly StoreOperation[] = ['put', 'get', 'list', 'remove']
@@ -136,7 +136,7 @@ export class StoreMeter {
 
   #ask<T>(operation: StoreOperation, use: StoreUse, key: string, ask: () => Promise<T>): Promise<T> {
     const counted = () => this.#count(operation, use, key, ask)
-    return use === 'read' || use === 'journal' ? counted() : this.#gate.run(use, counted)
+    return use === 'read' || use === 'relay' || use === 'journal' ? counted() : this.#gate.run(use, counted)
   }
 
   async #count<T>(operation: StoreOperation, use: StoreUse, key: string, ask: () => Promise<T>): Promise<T> {

@@ -26,6 +26,7 @@ import { isClosed, Lifetime } from './lifetime.ts'
 import { Releaser } from './local-retention.ts'
 import { MetadataCopies, type MetadataCopiesParts } from './metadata-snapshots.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import { RelayObjects } from './relay-objects.ts'
 import { Scrubber } from './scrub.ts'
 import { type StoreFigures, StoreMeter } from './store-meter.ts'
 import { Sweeper } from './sweep.ts'
@@ -57,6 +58,7 @@ export class Archive {
   /** Whoever uploads, releases or deletes asks them first. */
   readonly copies: MetadataCopies
   readonly sweeper: Sweeper
+  readonly relayObjects: RelayObjects
   readonly uploader: Uploader
   /** Of what else depends on the store. */
   otherWarning: () => string | null = () => null
@@ -98,6 +100,7 @@ export class Archive {
       bytesPerSecondMax: () => options.settings.fetchBytesPerSecond,
       onDamage: damage => this.#tellDamage(damage),
     })
+    this.relayObjects = new RelayObjects(this.parts)
     this.sweeper = new Sweeper(this.parts, this.copies)
     this.uploader = new Uploader(this.parts, {
       isOpen: () => this.copies.isOpen,
@@ -110,6 +113,7 @@ export class Archive {
       new Leaver(this.parts),
       new Cleaner(this.parts, this.copies),
       this.sweeper,
+      this.relayObjects,
       scrubber,
     ]
   }

@@ -4,6 +4,7 @@ import type { Metric, Sample } from './metric.ts'
 import { replicaMetrics } from './replica-metrics.ts'
 import type { Snapshot } from './snapshot.ts'
 import { storeMetrics } from './store-metrics.ts'
+import { zoneMetrics } from './zone-metrics.ts'
 
 export const nodeMetrics: readonly Metric[] = [
   {
@@ -255,6 +256,7 @@ export const nodeMetrics: readonly Metric[] = [
 
   // Replication.
   ...replicaMetrics,
+  ...zoneMetrics,
 
   // The object store.
   ...storeMetrics,

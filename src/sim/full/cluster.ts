@@ -14,6 +14,7 @@ import { inFull } from '../single/world.ts'
 import { Joiner } from './joiner.ts'
 import { Machine } from './machine.ts'
 import { drawPlan, type Plan, type Wishes } from './plan.ts'
+import { zones } from './zones/traffic.ts'
 
 export interface Anomaly {
   readonly kind: string
@@ -72,12 +73,14 @@ export class NodesCluster {
 
   #newMachine(nodeId: NodeId): Machine {
     const { slowness, tuning, scrub, settings, hasStore } = this.plan
+    const rack = this.plan.wishes.hasZones === true ? (zones[(nodeId - 1) % zones.length] as string) : ''
     const configs = brokerConfigs({
+      ...(rack === '' ? {} : { 'tidelog.listener.zones': `KAFKA:${rack}` }),
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '2',
       'group.min.session.timeout.ms': '1',
     })
-    return new Machine({
+    const machine = new Machine({
       ...{ nodeId, slowness, tuning, scrub, settings },
       scheduler: this.scheduler,
       prng: this.prng.fork(),
@@ -90,6 +93,8 @@ export class NodesCluster {
         for (const listener of this.eventListeners) listener(nodeId, event)
       },
     })
+    machine.rack = rack
+    return machine
   }
 
   #newBucket(): SimulatedBucket {

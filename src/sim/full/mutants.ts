@@ -12,6 +12,7 @@ import { joinMutants } from './join-mutants.ts'
 import { leavingMutants } from './leaving/mutants.ts'
 import { rackMutants } from './rack-mutants.ts'
 import { statelessMutants } from './stateless-mutants.ts'
+import { zoneMutants } from './zones/mutants.ts'
 
 export interface NodesMutant {
   readonly name: string
@@ -275,6 +276,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     ],
   },
   ...rackMutants,
+  ...zoneMutants,
   ...leavingMutants,
 ]
 

@@ -21,6 +21,8 @@ export interface Wishes {
   readonly hasGroups?: boolean
   /** The nodes run with `--stateless`, and so have a store. */
   readonly isStateless?: boolean
+  /** The nodes are in three zones, and the listener of each has its zone. */
+  readonly hasZones?: boolean
   /** There is a compacted topic, too. */
   readonly hasTable?: boolean
   /** There is a topic that wants all nodes, too, and the journals are short. */

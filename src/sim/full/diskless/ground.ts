@@ -7,6 +7,7 @@ import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket, StoreRequest } from '../../fakes/object-store.ts'
+import type { Wishes } from '../plan.ts'
 import { NodesRun } from '../run.ts'
 
 /** Puts take 100 ms at the median and 400 ms at the 99th percentile, gets 40 ms, and both move 100 MB/s. */
@@ -20,12 +21,12 @@ export class Ground implements Disposable {
   readonly bucket: SimulatedBucket
   readonly requests: StoreRequest[] = []
 
-  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number) {
+  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number, wishes: Wishes) {
     const flush = { flushRunBytes: 4 << 20, flushRunBytesMax: 8 << 20, flushThinBytes: 65_536, flushIdleMs: 2000 }
     const journal = { journalFileBytes: 1 << 20, journalBytes: 16 * cacheBytes, groupBytesMax: 2 << 20 }
     const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs: 300_000, straightBytesMin: 0 }
     const tuning = () => ({ ...flush, ...journal, ...rest, archive: { ...archiveSettings, ...archive } })
-    this.run = new NodesRun(1, { storeShare: 1, isUnhurried: true, tuning })
+    this.run = new NodesRun(1, { storeShare: 1, isUnhurried: true, tuning, ...wishes })
     this.bucket = this.run.bucket as SimulatedBucket
     this.bucket.latencyMs = [0, 0.01]
     const prng = this.run.prng.fork()
@@ -37,8 +38,12 @@ export class Ground implements Disposable {
     }
   }
 
-  static async start(archive: Partial<ArchiveSettings> = {}, cacheBytes = 4 << 20): Promise<Ground> {
-    const ground = new Ground(archive, cacheBytes)
+  static async start(
+    archive: Partial<ArchiveSettings> = {},
+    cacheBytes = 4 << 20,
+    wishes: Wishes = {},
+  ): Promise<Ground> {
+    const ground = new Ground(archive, cacheBytes, wishes)
     await ground.run.begin(true)
     return ground
   }

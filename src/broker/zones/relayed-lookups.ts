@@ -1,0 +1,101 @@
+/**
+ * The small requests that clients send to a partition's leader, at a relay. The handler runs as usual, and so checks access. Where it says
+ * that this node does not lead a relayed partition, the writer is asked, and its response takes that place.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { ZoneView } from '../request/client-zone.ts'
+import type { RequestContext } from '../request/context.ts'
+import type { Answer, Handler } from '../request/handler.ts'
+import { waitMsWithin } from '../request/timeouts.ts'
+
+/** The four APIs differ only in the names of these fields. */
+interface PartitionItem {
+  readonly partitionIndex?: number
+  readonly partition?: number
+  readonly errorCode?: number
+}
+
+interface TopicItem {
+  readonly name?: string
+  readonly topic?: string
+  readonly partitions?: readonly PartitionItem[]
+  readonly partitionIndexes?: readonly number[]
+}
+
+interface Lookup {
+  readonly topics: readonly TopicItem[]
+}
+
+export const lookupApis: ReadonlySet<Api> = new Set([
+  apis.listOffsets,
+  apis.offsetForLeaderEpoch,
+  apis.deleteRecords,
+  apis.describeProducers,
+])
+
+const notLeader: ReadonlySet<number | undefined> = new Set([
+  kafkaErrors.NOT_LEADER_OR_FOLLOWER,
+  kafkaErrors.FENCED_LEADER_EPOCH,
+  kafkaErrors.UNKNOWN_LEADER_EPOCH,
+])
+const waitMsMax = 10_000
+
+const nameOf = ({ name, topic }: TopicItem) => name ?? topic ?? ''
+const indexOf = ({ partitionIndex, partition }: PartitionItem) => partitionIndex ?? partition ?? -1
+const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
+
+export function relayedLookup(plain: Handler, forwarder: Pick<Forwarder, 'askNode'>): Handler {
+  async function relay(request: Lookup, own: Lookup, view: ZoneView, context: RequestContext): Promise<Lookup> {
+    const writers = new Map<string, NodeId>()
+    for (const topic of own.topics) {
+      for (const item of topic.partitions ?? []) {
+        const partition = context.parts.storage.topicByName(nameOf(topic))?.partitions[indexOf(item)]
+        if (partition === undefined || !notLeader.has(item.errorCode) || !view.isRelayedHere(partition)) continue
+        writers.set(keyOf(topic, partition.index), partition.leader)
+      }
+    }
+    const told = new Map<string, PartitionItem>()
+    const ask = async (writer: NodeId) => {
+      const part = only(request, key => writers.get(key) === writer)
+      const response = await forwarder.askNode(
+        writer,
+        plain.api,
+        part,
+        waitMsWithin(context, waitMsMax),
+        context.version,
+      )
+      for (const topic of (response as Lookup | null)?.topics ?? []) {
+        for (const item of topic.partitions ?? []) told.set(keyOf(topic, indexOf(item)), item)
+      }
+    }
+    await Promise.all([...new Set(writers.values())].map(ask))
+    const topics = own.topics.map(topic => ({
+      ...topic,
+      partitions: (topic.partitions ?? []).map(item => told.get(keyOf(topic, indexOf(item))) ?? item),
+    }))
+    return { ...own, topics }
+  }
+
+  return {
+    ...plain,
+    handle(request, context) {
+      const view = ZoneView.of(context)
+      const own = plain.handle(request, context)
+      if (view === null) return own
+      const relayed = Promise.resolve(own).then(response => relay(request as Lookup, response as Lookup, view, context))
+      return relayed as Promise<Answer<Api>>
+    },
+  }
+}
+
+function only(request: Lookup, isWanted: (key: string) => boolean): Lookup {
+  const topics = request.topics.map(topic => ({
+    ...topic,
+    partitions: (topic.partitions ?? []).filter(item => isWanted(keyOf(topic, indexOf(item)))),
+    partitionIndexes: (topic.partitionIndexes ?? []).filter(index => isWanted(keyOf(topic, index))),
+  }))
+  return { ...request, topics: topics.filter(one => one.partitions.length + one.partitionIndexes.length > 0) }
+}

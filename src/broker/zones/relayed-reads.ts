@@ -1,0 +1,325 @@
+/**
+ * Fetches at a relay. The relay keeps the client's session, and has a long poll under way at the writer of each relayed partition.
+ *
+ * A fetch returns as soon as one writer, or this node itself, has something. The other polls go on, and the connection's next fetch takes what
+ * they bring. If they were cancelled instead, partitions with a short way would starve those whose records travel through the store.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { emptyRope } from '../../base/rope.ts'
+import type { AbortedTransaction, PartitionStore } from '../../engine/api/storage.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { FetchRequest } from '../../wire/messages/fetch.ts'
+import { accessRules } from '../access/api-permissions.ts'
+import { type AnswerMemory, bytesOf, type Found, nothingFound, withoutRecords } from '../records/fetch-read.ts'
+import type { FetchPartition } from '../records/fetch-sessions.ts'
+import { type ReadHere, ZoneView, zoneOf } from '../request/client-zone.ts'
+import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
+import { findTopic } from '../request/find-partition.ts'
+import { type Handler, handler } from '../request/handler.ts'
+import { isOwnRack } from '../request/nearest-replica.ts'
+import { waitMsWithin } from '../request/timeouts.ts'
+import { relayedReadApi } from './messages.ts'
+import type { ZoneCalls } from './zone-calls.ts'
+
+/** A poll that nobody wants any more ends after this. */
+const pollMsMax = 5000
+/** For the way through the store, beyond the poll's own wait. */
+const travelMsMax = 8000
+/** A fetch that has nothing waits this much longer than it was told to, for responses that are on their way. */
+const graceMs = 2000
+/** How long records wait for the fetch that takes them. */
+const keptMs = 10_000
+/** On each side: what a relay keeps for later fetches, and what a writer has read and not sent yet. */
+const memoryBytes = 128 << 20
+const pollBytesMax = 16 << 20
+const topicIdsSince = 13
+
+/** One partition's share of a poll. */
+interface Read {
+  readonly writer: NodeId
+  /** Everything of the request that the result depends on. */
+  readonly question: string
+  /** Null while the poll is under way. Else it has records or an error. */
+  found: Found | null
+  onEnd: (() => void) | null
+}
+
+/** What a connection reads of one partition. */
+interface Reading {
+  read: Read | null
+  /** The offsets of the latest response, without its records. */
+  ends: Found
+}
+
+interface Relayed {
+  readonly place: number
+  readonly asked: FetchPartition
+  readonly partition: PartitionStore
+  readonly reading: Reading
+}
+
+/** The relay's side. */
+export class ReadRelay {
+  readonly #calls: ZoneCalls
+  readonly #clock: Clock
+  readonly #readHere: ReadHere
+  readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Reading>>()
+  /** Results that wait for a fetch, the oldest first. */
+  readonly #kept = new Map<Reading, { readonly bytes: number; readonly atMs: number }>()
+  #keptBytes = 0
+  #timer: Timer | null = null
+  #isExpiring = false
+
+  constructor(calls: ZoneCalls, clock: Clock, readHere: ReadHere) {
+    this.#calls = calls
+    this.#clock = clock
+    this.#readHere = readHere
+  }
+
+  read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null {
+    const relayed = this.#relayedOf(partitions, request, context)
+    return relayed.length === 0 ? null : this.#read(partitions, relayed, request, context)
+  }
+
+  #relayedOf(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Relayed[] {
+    const { rackId, replicaId, replicaState } = request
+    const zone = zoneOf(context) ?? (isOwnRack(rackId, context) ? rackId : null)
+    if (zone === null || replicaId >= 0 || replicaState.replicaId >= 0) return []
+    const view = new ZoneView(context, zone)
+    const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
+    this.#readings.set(context.connection, readings)
+    const seen = new Set<PartitionStore>()
+    return partitions.flatMap((asked, place) => {
+      const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
+      const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]
+      if (partition === undefined || !view.isRelayedHere(partition) || seen.has(partition)) return []
+      const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE') }
+      readings.set(partition, reading)
+      seen.add(partition)
+      // A later request may change the session while this one waits.
+      return [{ place, asked: { ...asked }, partition, reading }]
+    })
+  }
+
+  async #read(
+    partitions: readonly FetchPartition[],
+    relayed: readonly Relayed[],
+    request: FetchRequest,
+    context: RequestContext,
+  ): Promise<Found[]> {
+    const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
+    const places = new Set(relayed.map(({ place }) => place))
+    const own = partitions.filter((_, place) => !places.has(place))
+    const ended = new AbortController()
+    const end = () => ended.abort()
+    const { signal } = context.connection
+    signal.addEventListener('abort', end, { once: true })
+    if (signal.aborted) end()
+    const waitMs = request.minBytes > 0 ? waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax)) : 0
+    const polling = this.#poll(relayed, request, waitMs, ended.signal).then(isEarly => isEarly && end())
+    let here: readonly Found[] = []
+    try {
+      if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
+      if (here.some(isNews)) end()
+      await polling
+      // A wait that is ended returns no records, and there may be some.
+      if (own.length > 0 && !here.some(isNews)) here = await this.#readHere(own, { ...request, maxWaitMs: 0 }, context)
+    } finally {
+      end()
+      signal.removeEventListener('abort', end)
+    }
+    const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
+    const taken = this.#take(relayed, request, bytesMax, context.connection.answerMemory)
+    // Relayed records come first: they cannot be read again cheaply, and are not there for every fetch.
+    let left = bytesMax - bytesOf([...taken.values()])
+    const isAlone = left === bytesMax
+    const fitting = here.map(found => {
+      if (!isAlone && found.records.length > Math.max(left, 0)) return withoutRecords(found)
+      left -= found.records.length
+      return found
+    })
+    let next = 0
+    return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as Found))
+  }
+
+  /** Keeps polls under way until one has a result (true), or the time is over. */
+  async #poll(
+    relayed: readonly Relayed[],
+    request: FetchRequest,
+    waitMs: number,
+    ended: AbortSignal,
+  ): Promise<boolean> {
+    const clock = this.#clock
+    const untilMs = clock.monotonicMs() + waitMs
+    let wake = () => {}
+    const onEnd = () => wake()
+    let isOver = false
+    const timer = clock.setTimer(waitMs + graceMs, () => {
+      isOver = true
+      wake()
+    })
+    ended.addEventListener('abort', onEnd, { once: true })
+    try {
+      for (let isFirst = true; ; isFirst = false) {
+        const leftMs = Math.max(Math.floor(untilMs - clock.monotonicMs()), 0)
+        const missing = relayed.filter(one => readOf(one, request) === null)
+        if (isFirst || leftMs > 0) {
+          for (const [writer, some] of Map.groupBy(missing, one => one.partition.leader)) {
+            void this.#ask(writer, some, request, Math.min(leftMs, pollMsMax))
+          }
+        }
+        const reads = relayed.flatMap(one => readOf(one, request) ?? [])
+        if (reads.some(({ found }) => found !== null)) return true
+        if (reads.length === 0 || isOver || ended.aborted) return false
+        for (const read of reads) read.onEnd = onEnd
+        await new Promise<void>(resolve => (wake = resolve))
+        // Another fetch of the connection has taken over. Only a client that gave this one up does that.
+        if (reads.some(read => read.onEnd !== onEnd)) return false
+      }
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  async #ask(writer: NodeId, relayed: readonly Relayed[], request: FetchRequest, maxWaitMs: number): Promise<void> {
+    const reads = relayed.map(({ asked, reading }): Read => {
+      this.#forget(reading)
+      reading.read = { writer, question: questionOf(asked, request), found: null, onEnd: null }
+      return reading.read
+    })
+    const { minBytes, isolationLevel } = request
+    // With no bytes at all, the writer would not wait.
+    const maxBytes = Math.max(Math.min(request.maxBytes, pollBytesMax, memoryBytes - this.#keptBytes), 1)
+    const partitions = relayed.map(({ asked, partition }) => ({ ...asked, topicId: partition.topicId }))
+    const body = { maxWaitMs, minBytes, maxBytes, isolationLevel, partitions }
+    const how = { timeoutMs: maxWaitMs + travelMsMax, isOrdered: false }
+    const response = await this.#calls.call(writer, relayedReadApi, body, how)
+    for (const [at, { reading }] of relayed.entries()) {
+      const read = reads[at] as Read
+      const told = response?.partitions[at]
+      if (reading.read === read && told === undefined) this.#keep(reading, read, nothingFound('NOT_LEADER_OR_FOLLOWER'))
+      else if (reading.read === read && told !== undefined) {
+        const { errorCode, records, aborted, ...ends } = told
+        const found = { ...ends, error: kafkaErrorName(errorCode), records: records ?? emptyRope }
+        if (found.error === 'NONE') reading.ends = withoutRecords(found)
+        if (isNews(found)) this.#keep(reading, read, { ...found, aborted: (aborted ?? []) as AbortedTransaction[] })
+        else reading.read = null
+      }
+      read.onEnd?.()
+    }
+  }
+
+  /** By place in the request. What does not fit is kept for the next fetch. */
+  #take(relayed: readonly Relayed[], request: FetchRequest, bytesMax: number, memory?: AnswerMemory) {
+    const taken = new Map<number, Found>()
+    let bytes = 0
+    for (const one of relayed) {
+      const { place, asked, reading } = one
+      const found = readOf(one, request)?.found ?? null
+      const length = found?.records.length ?? 0
+      if (found === null || (bytes > 0 && length > 0 && bytes + length > bytesMax)) {
+        // A consumer that is told that the log ends at or before its position may stop, or reset it.
+        const isBehind = reading.ends.highWatermark < asked.fetchOffset
+        taken.set(place, isBehind ? nothingFound('NONE') : reading.ends)
+        continue
+      }
+      this.#forget(reading)
+      bytes += length
+      memory?.charge(length)
+      taken.set(place, { ...found, release: () => memory?.release(length) })
+    }
+    return taken
+  }
+
+  #keep(reading: Reading, read: Read, found: Found): void {
+    const bytes = found.records.length
+    read.found = found
+    for (const [oldest] of this.#kept) {
+      if (this.#keptBytes + bytes <= 2 * memoryBytes) break
+      this.#forget(oldest)
+    }
+    this.#kept.set(reading, { bytes, atMs: this.#clock.monotonicMs() })
+    this.#keptBytes += bytes
+    if (!this.#isExpiring) this.#expire()
+  }
+
+  #forget(reading: Reading): void {
+    this.#keptBytes -= this.#kept.get(reading)?.bytes ?? 0
+    this.#kept.delete(reading)
+    reading.read = null
+  }
+
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (const [reading, { atMs }] of this.#kept) if (nowMs - atMs >= keptMs) this.#forget(reading)
+    this.#isExpiring = this.#kept.size > 0
+    if (this.#isExpiring) this.#timer = this.#clock.setTimer(keptMs / 4, () => this.#expire())
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#isExpiring = true
+  }
+}
+
+const isNews = ({ error, records, readReplica }: Found) =>
+  error !== 'NONE' || records.length > 0 || readReplica !== undefined
+
+const questionOf = ({ fetchOffset, currentLeaderEpoch }: FetchPartition, { isolationLevel }: FetchRequest) =>
+  `${fetchOffset} ${currentLeaderEpoch} ${isolationLevel}`
+
+/** The read that answers this fetch, if there is one. */
+function readOf({ asked, partition, reading: { read } }: Relayed, request: FetchRequest): Read | null {
+  if (read?.question !== questionOf(asked, request)) return null
+  return read.found !== null || read.writer === partition.leader ? read : null
+}
+
+const asConsumer = {
+  clusterId: null,
+  replicaId: -1,
+  replicaState: { replicaId: -1, replicaEpoch: -1 },
+  sessionId: 0,
+  sessionEpoch: -1,
+  topics: [],
+  forgottenTopicsData: [],
+  rackId: '',
+}
+
+/** The writer's side: a fetch without a session. */
+export function relayedReadHandler(readHere: ReadHere): Handler {
+  let heldBytes = 0
+  const answerMemory: AnswerMemory = {
+    get roomBytes() {
+      return Math.max(memoryBytes - heldBytes, 0)
+    },
+    charge(bytes) {
+      heldBytes += bytes
+    },
+    release(bytes) {
+      heldBytes -= bytes
+    },
+  }
+  return handler({
+    api: relayedReadApi,
+    async handle({ partitions, ...limits }, context) {
+      const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
+      // A signal of its own: many polls would exceed the listeners that one signal may have.
+      const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
+      const found = await readHere(
+        asked,
+        { ...asConsumer, ...limits },
+        { ...context, connection, version: topicIdsSince },
+      )
+      return {
+        partitions: found.map(({ error, aborted = null, ...rest }) => {
+          // The relay knows the topic, and this node is behind.
+          const told = error === 'UNKNOWN_TOPIC_ID' ? 'NOT_LEADER_OR_FOLLOWER' : error
+          if (rest.release !== undefined) context.releases.push(rest.release)
+          return { ...rest, errorCode: kafkaErrors[told], aborted }
+        }),
+      }
+    },
+    failed: () => ({ partitions: [] }),
+  })
+}

@@ -1,0 +1,50 @@
+/**
+ * Moves diskless partitions to the zone that most of their records come from, which saves those records a way through the store. The balance
+ * comes first: a partition moves, or changes places with another, only if both nodes stay near the mean or get nearer to it.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { bytesTolerance, meanOf, type WriterMove, type WrittenPartition } from './balance-plan.ts'
+
+/** Of the partners that are tried on each node. */
+const searchedMax = 64
+
+/** `racks` has the nodes that may give and take partitions. No partition moves twice, and none leaves its own zone. */
+export function planZones(racks: ReadonlyMap<NodeId, string>, partitions: readonly WrittenPartition[]): WriterMove[] {
+  const byWriter = Map.groupBy(partitions, ({ writer }) => writer)
+  const nodes = Array.from(racks, ([nodeId, rack]) => {
+    const own = byWriter.get(nodeId) ?? []
+    const free = own.filter(({ isMovable, zone }) => isMovable && (rack === '' || zone !== rack))
+    const bytes = own.reduce((sum, one) => sum + one.bytes, 0)
+    return { nodeId, rack, bytes, count: own.length, free: free.sort((a, b) => b.bytes - a.bytes) }
+  })
+  const mean = meanOf(nodes.map(({ bytes }) => bytes))
+  // Half of what would start a plan by bytes, so that the two do not undo each other.
+  const limit = bytesTolerance(mean) / 2
+  const mayGain = ({ bytes }: { bytes: number }, gain: number) =>
+    Math.abs(bytes + gain - mean) <= Math.max(limit, Math.abs(bytes - mean))
+  const moves: WriterMove[] = []
+  const move = (one: WrittenPartition, from: (typeof nodes)[number], to: (typeof nodes)[number]) => {
+    from.free.splice(from.free.indexOf(one), 1)
+    from.bytes -= one.bytes
+    from.count--
+    to.bytes += one.bytes
+    to.count++
+    moves.push({ partition: one.partition, from: from.nodeId, to: to.nodeId })
+  }
+  for (const from of nodes) {
+    for (const one of from.free.filter(({ zone = '' }) => zone !== '')) {
+      for (const to of nodes.filter(({ rack }) => rack === one.zone).sort((a, b) => a.bytes - b.bytes)) {
+        const fits = (backBytes: number) => mayGain(to, one.bytes - backBytes) && mayGain(from, backBytes - one.bytes)
+        const partners = to.free.slice(0, searchedMax).filter(({ bytes }) => fits(bytes))
+        const partner =
+          partners.find(({ zone }) => zone === from.rack) ?? partners.find(({ zone }) => !zone) ?? partners[0]
+        const goesAlone = to.count < from.count && fits(0)
+        if (!goesAlone && partner === undefined) continue
+        move(one, from, to)
+        if (!goesAlone && partner !== undefined) move(partner, to, from)
+        break
+      }
+    }
+  }
+  return moves
+}

@@ -1,0 +1,81 @@
+/**
+ * The objects in which relayed requests and responses cross zones. Nothing durable names them, and their receiver reads them within seconds.
+ * The controller deletes them by age, whoever put them, so those of a dead node or of a cluster before its restore go as well.
+ */
+import { crc32cOfRope, type Rope } from '../../base/rope.ts'
+import { isStoreError, pagesOf } from '../../io/object-store.ts'
+import { keyOfCondemned } from '../../objects/keys.ts'
+import type { RelayStore } from '../api/services.ts'
+import type { ArchiveParts, ArchiveTask } from './parts.ts'
+
+const ageMs = 60_000
+/** Without traffic only a put that arrives late can leave an object, and lists cost money. */
+const idleLookMs = 3_600_000
+
+export class RelayObjects implements RelayStore, ArchiveTask {
+  readonly name = 'the deletion of relay objects'
+  readonly #parts: ArchiveParts
+  readonly #folder: string
+  /** Random: two clusters that come from one restore share incarnations. */
+  #process: string | null = null
+  #count = 0
+  #lookedMs = Number.NEGATIVE_INFINITY
+  #mayHaveObjects = false
+
+  constructor(parts: ArchiveParts) {
+    this.#parts = parts
+    this.#folder = keyOfCondemned(parts.clusterId, 'z/')
+  }
+
+  get limits(): RelayStore['limits'] {
+    const { ackMs, journalObjectBytes, relayObjectBytesMin } = this.#parts.settings
+    return {
+      intervalMs: ackMs,
+      objectBytesMin: relayObjectBytesMin,
+      objectBytesMax: journalObjectBytes,
+      partBytesMin: relayObjectBytesMin / 8,
+    }
+  }
+
+  async put(body: Rope): Promise<string> {
+    const { storeFor, nodeId, random } = this.#parts
+    this.#process ??= Buffer.from(random.bytes(8)).toString('hex')
+    const key = `${this.#folder}${nodeId}-${this.#process}-${this.#count++}`
+    await storeFor('relay').put(key, body, crc32cOfRope(body, 0, body.length), false)
+    return key
+  }
+
+  async get(key: string, from: number, length: number): Promise<Rope> {
+    return (await this.#parts.storeFor('relay').get(key, { from, length })).bytes
+  }
+
+  async look(): Promise<void> {
+    const { node, clock } = this.#parts
+    const { isLeader, metadata, load } = node()
+    const hasRacks = [...metadata.nodes.values()].some(({ rack }) => rack !== '')
+    if (!isLeader) this.#lookedMs = Number.NEGATIVE_INFINITY
+    if (!isLeader || (!this.#mayHaveObjects && (!hasRacks || metadata.journals.records.size === 0))) return
+    const hasTraffic = (load.status?.loads.length ?? 0) > 0
+    const sinceMs = clock.monotonicMs() - this.#lookedMs
+    if (sinceMs < (hasTraffic || this.#mayHaveObjects ? ageMs / 4 : idleLookMs)) return
+    this.#lookedMs = clock.monotonicMs()
+    this.#mayHaveObjects = true
+    try {
+      this.#mayHaveObjects = (await this.#removeOld()) || hasTraffic
+    } catch (error) {
+      if (!isStoreError(error)) throw error
+    }
+  }
+
+  /** Whether there were any objects, old or not. */
+  async #removeOld(): Promise<boolean> {
+    const store = this.#parts.storeFor('delete')
+    let hasAny = false
+    for await (const { entries, storeTimeMs } of pagesOf(store, this.#folder)) {
+      const old = entries.filter(({ changedMs }) => storeTimeMs - changedMs >= ageMs)
+      hasAny ||= entries.length > 0
+      if (old.length > 0) await store.remove(old.map(({ key }) => key))
+    }
+    return hasAny
+  }
+}

@@ -1,0 +1,38 @@
+/** Planted bugs of relays between zones. */
+const appends = 'src/broker/zones/relayed-appends.ts'
+const inScenario = { scenario: 'nodes-zones', seedsMax: 12 }
+
+export const zoneMutants = [
+  {
+    ...inScenario,
+    name: 'a leader hint names the real writer',
+    kinds: ['hint leaves the zone'],
+    edits: [
+      {
+        file: 'src/broker/request/leader-hints.ts',
+        find: 'ZoneView.of(this.#context)?.relayOf(partition) ?? leader',
+        replace: 'leader',
+      },
+    ],
+  },
+  {
+    ...inScenario,
+    name: 'the writer begins relayed requests as their bytes arrive, out of order',
+    kinds: ['out of order'],
+    edits: [
+      {
+        file: 'src/broker/zones/zone-calls.ts',
+        find: 'Promise.all([loading, turn])',
+        replace: 'Promise.all([loading])',
+      },
+      { file: appends, find: 'if (request.number <= arrivals.last) return', replace: 'if (false) return' },
+      { file: appends, find: 'place !== null && arrivals.lost > request.settled', replace: 'false' },
+    ],
+  },
+  {
+    ...inScenario,
+    name: 'a relayed batch overtakes one that was lost on the way',
+    kinds: ['out of order'],
+    edits: [{ file: appends, find: 'place !== null && arrivals.lost > request.settled', replace: 'false' }],
+  },
+]

@@ -1,0 +1,268 @@
+/**
+ * Producers and consumers in every zone, on a diskless topic and a replicated one. Producers have five requests under way and retry. Every
+ * consumer must see each producer's batches first in the order in which they were sent, and those of an idempotent producer once.
+ */
+import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import { apis } from '../../../wire/api-keys.ts'
+import { kafkaErrorName } from '../../../wire/kafka-errors.ts'
+import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
+import { makeBatch } from '../../single/batches.ts'
+import { ZoneClient, type ZoneGround } from './zone-client.ts'
+
+export const zones = ['a', 'b', 'c']
+export const disklessTopic = 'zoned'
+export const replicatedTopic = 'beside'
+
+export interface Load {
+  readonly partitions: number
+  readonly hasReplicated: boolean
+  readonly batchBytes: readonly number[]
+  readonly pauseMs: number
+  /** Consumers in this zone name it by `client.rack` alone. */
+  readonly rackZone: string | null
+}
+
+interface Place {
+  readonly topic: string
+  readonly index: number
+}
+
+interface Producer extends Place {
+  /** Its place in `zones`. */
+  readonly number: number
+  readonly isIdempotent: boolean
+  acknowledged: number
+}
+
+interface Position extends Place {
+  offset: number
+  /** The node that it was referred to. */
+  replica: number | null
+  /** By producer: the serial that is new next. */
+  readonly next: number[]
+}
+
+const inFlightMax = 5
+const backOffMs = 100
+const metadataAgeMs = 2000
+
+export class ZoneTraffic {
+  readonly #ground: ZoneGround
+  readonly #load: Load
+  readonly #places: readonly Place[]
+  readonly #topics: readonly string[]
+  readonly #producers: Producer[] = []
+  readonly #positions: Position[] = []
+  /** A batch's timestamp tells its producer and its serial. */
+  readonly #firstMs: number
+  #producing = 0
+  #state: 'running' | 'draining' | 'over' = 'running'
+
+  constructor(ground: ZoneGround, load: Load) {
+    this.#ground = ground
+    this.#load = load
+    this.#firstMs = Math.floor(ground.scheduler.wallMs)
+    this.#places = [
+      ...Array.from({ length: load.partitions }, (_, index) => ({ topic: disklessTopic, index })),
+      ...(load.hasReplicated ? [{ topic: replicatedTopic, index: 0 }] : []),
+    ]
+    this.#topics = [...new Set(this.#places.map(({ topic }) => topic))]
+  }
+
+  start(): void {
+    const ground = this.#ground
+    for (const [number, zone] of zones.entries()) {
+      const sender = new ZoneClient(ground, zone, `sender,tidelog_zone=${zone}`)
+      for (const place of this.#places) {
+        const producer = { ...place, number, isIdempotent: ground.prng.chance(0.5), acknowledged: 0 }
+        this.#producers.push(producer)
+        this.#producing++
+        ground.spawn(prng => this.#produce(sender, producer, () => prng.float()).then(() => this.#producing--))
+      }
+      const isByRack = zone === this.#load.rackZone
+      const reader = new ZoneClient(ground, zone, isByRack ? 'reader' : `reader tidelog_zone=${zone}`)
+      const positions = this.#places.map(place => ({ ...place, offset: 0, replica: null, next: zones.map(() => 0) }))
+      this.#positions.push(...positions)
+      for (const client of [sender, reader]) ground.spawn(() => this.#keepFresh(client))
+      for (const nodeId of ground.machines.keys())
+        ground.spawn(() => this.#consume(reader, nodeId, positions, isByRack))
+    }
+  }
+
+  /** Producers send nothing new. */
+  drain(): void {
+    this.#state = 'draining'
+  }
+
+  /** After `drain`: what has not been acknowledged or read yet; null for nothing. */
+  get unfinished(): string | null {
+    if (this.#producing > 0) return `${this.#producing} producers wait for acknowledgements`
+    for (const { topic, index, number, acknowledged } of this.#producers) {
+      const isBehind = (one: Position) => one.topic === topic && one.index === index && one.next[number]! < acknowledged
+      const behind = this.#positions.find(isBehind)
+      if (behind !== undefined) return `a consumer of ${topic}-${index} stays at ${behind.offset}`
+    }
+    return null
+  }
+
+  end(): void {
+    this.#state = 'over'
+  }
+
+  get #goesOn(): boolean {
+    return this.#state !== 'over' && !this.#ground.isBroken
+  }
+
+  async #keepFresh(client: ZoneClient): Promise<void> {
+    for (; this.#goesOn; await this.#ground.sleep(metadataAgeMs)) await client.refresh(this.#topics)
+  }
+
+  /** After an error it waits for the responses under way, and goes on from the first batch that is not acknowledged. */
+  async #produce(client: ZoneClient, producer: Producer, draw: () => number): Promise<void> {
+    let sent = 0
+    while (this.#goesOn && (this.#state === 'running' || producer.acknowledged < sent)) {
+      await client.refresh(this.#topics)
+      const leader = client.partition(producer.topic, producer.index)?.leaderId ?? -1
+      const underWay: Promise<void>[] = []
+      const connection = client.connectionTo(leader)
+      let hasFailed = connection === null
+      for (let serial = producer.acknowledged; !hasFailed && this.#goesOn; serial++) {
+        const isMoved =
+          client.partition(producer.topic, producer.index)?.leaderId !== leader ||
+          client.connectionTo(leader) !== connection
+        if (isMoved || (serial >= sent && this.#state !== 'running')) break
+        const sending = this.#send(client, leader, producer, serial).then(isStored => {
+          if (!isStored) hasFailed = true
+          else if (!hasFailed) producer.acknowledged = serial + 1
+        })
+        underWay.push(sending)
+        sent = Math.max(sent, serial + 1)
+        const paused = this.#ground.sleep(2 * this.#load.pauseMs * draw())
+        await Promise.all([paused, underWay.length >= inFlightMax ? underWay.shift() : null])
+        // It reads all responses that have come together before it sends again.
+        await this.#ground.sleep(0.01)
+      }
+      await Promise.all(underWay)
+      await this.#ground.sleep(backOffMs)
+    }
+  }
+
+  async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
+    const ground = this.#ground
+    const { topic, index, number, isIdempotent } = producer
+    const { batchBytes } = this.#load
+    const batch = makeBatch({
+      id: serial,
+      timestampsMs: [this.#firstMs + serial * zones.length + number],
+      fillBytes: batchBytes[(serial * serial + (serial >> 2) + index) % batchBytes.length] as number,
+      codec: 'none',
+      producer: isIdempotent ? { id: 1e9 + number, epoch: 0, sequence: serial } : null,
+    })
+    const topicData = [{ name: topic, partitionData: [{ index, records: ropeOf(batch) }] }]
+    const response = await client.send(leader, apis.produce, 11, { acks: -1, timeoutMs: 8000, topicData })
+    const told = response?.responses[0]?.partitionResponses[0]
+    const error = told === undefined ? 'no response' : kafkaErrorName(told.errorCode)
+    ground.count(error === 'NONE' ? 'zones: bytes produced' : `zones: ${error}`, error === 'NONE' ? batch.length : 1)
+    const hint = told?.currentLeader.leaderId ?? -1
+    const rackOf = (nodeId: number) => ground.machines.get(nodeId)?.rack
+    // A node that is serving knows itself to be up, unless it has been cut off.
+    if (topic === disklessTopic && hint >= 0 && rackOf(leader) === client.zone && this.#isUpForItself(leader)) {
+      ground.count('zones: hints')
+      if (rackOf(hint) !== client.zone && response?.nodeEndpoints.length !== 0)
+        ground.broken('hint leaves the zone', `node ${leader} sends a client of zone ${client.zone} to node ${hint}`)
+    }
+    return error === 'NONE'
+  }
+
+  #isUpForItself(nodeId: number): boolean {
+    const nodes = this.#ground.machines.get(nodeId)?.life?.engine?.nodes()
+    return nodes?.some(one => one.nodeId === nodeId && one.isUp) === true
+  }
+
+  /** One fetch at a time from one node, for all partitions that it serves. */
+  async #consume(client: ZoneClient, nodeId: number, positions: readonly Position[], isByRack: boolean): Promise<void> {
+    const ground = this.#ground
+    const sourceOf = ({ topic, index, replica }: Position) => replica ?? client.partition(topic, index)?.leaderId ?? -1
+    for (let round = nodeId; this.#goesOn; round++) {
+      const own = positions.filter(one => sourceOf(one) === nodeId)
+      const isWell = own.length > 0 && (await this.#fetch(client, nodeId, own, isByRack))
+      if (isWell && round % 16 === 0) await this.#checkEnd(client, own[0] as Position)
+      if (isWell) continue
+      await ground.sleep(2 * backOffMs)
+      if (own.length > 0) await client.refresh(this.#topics)
+    }
+  }
+
+  async #fetch(client: ZoneClient, nodeId: number, own: readonly Position[], isByRack: boolean): Promise<boolean> {
+    const offsets = own.map(({ offset }) => offset)
+    const topics = own.map(({ topic, index, offset }) => {
+      const currentLeaderEpoch = client.partition(topic, index)?.leaderEpoch ?? -1
+      return {
+        topic,
+        partitions: [{ partition: index, fetchOffset: offset, currentLeaderEpoch, partitionMaxBytes: 1 << 20 }],
+      }
+    })
+    const request = {
+      maxWaitMs: 500,
+      minBytes: 1,
+      isolationLevel: nodeId % 2,
+      rackId: isByRack ? client.zone : '',
+      topics,
+    }
+    const told = (await client.send(nodeId, apis.fetch, 12, request))?.responses.flatMap(one => one.partitions)
+    let isWell = true
+    for (const [at, position] of own.entries()) {
+      const { errorCode = -1, preferredReadReplica = -1, records = null } = told?.[at] ?? {}
+      if (kafkaErrorName(errorCode) === 'OFFSET_OUT_OF_RANGE')
+        this.#ground.broken('offset out of range', `${position.topic}-${position.index} at ${offsets[at]}`)
+      if (errorCode !== 0 || preferredReadReplica >= 0) {
+        // As Java's consumer, it reads only from a node that the metadata lists as a replica.
+        if (preferredReadReplica >= 0) await client.refresh(this.#topics)
+        const isListed = client.partition(position.topic, position.index)?.replicaNodes.includes(preferredReadReplica)
+        position.replica = isListed === true ? preferredReadReplica : null
+        isWell &&= position.replica !== null
+        if (isListed === true && position.topic === disklessTopic) this.#ground.count('zones: referrals')
+      } else if (records !== null && position.offset === offsets[at]) this.#take(position, flattenRope(records))
+    }
+    return isWell
+  }
+
+  #take(position: Position, bytes: Buffer): void {
+    const { topic, index, next } = position
+    for (let at = 0; at < bytes.length; ) {
+      const header = readBatchHeader(bytes.subarray(at))
+      const stamp = header.baseTimestamp - this.#firstMs
+      const [number, serial] = [stamp % zones.length, Math.floor(stamp / zones.length)]
+      const what = `${topic}-${index} has batch ${serial} of zone ${zones[number]} at ${header.baseOffset}`
+      if (header.baseOffset !== position.offset)
+        this.#ground.broken('wrong offset', `${what}, not at ${position.offset}`)
+      if (serial > next[number]!) this.#ground.broken('out of order', `${what}, before batch ${next[number]}`)
+      if (serial < next[number]! && header.producerId >= 0) this.#ground.broken('stored twice', what)
+      next[number] = Math.max(next[number]!, serial + 1)
+      position.offset++
+      at += header.bytes
+    }
+    this.#ground.count('zones: bytes consumed', bytes.length)
+  }
+
+  /** At the leader that the metadata names, the log and the current epoch end at or after what has been read. */
+  async #checkEnd(client: ZoneClient, { topic, index, offset }: Position): Promise<void> {
+    const { leaderId = -1, leaderEpoch = -1 } = client.partition(topic, index) ?? {}
+    const latest = { partitionIndex: index, currentLeaderEpoch: leaderEpoch, timestamp: listOffsetsTimes.latest }
+    const listing = { replicaId: -1, topics: [{ name: topic, partitions: [latest] }] }
+    const ofEpoch = {
+      topics: [{ topic, partitions: [{ partition: index, currentLeaderEpoch: leaderEpoch, leaderEpoch }] }],
+    }
+    const listed = (await client.send(leaderId, apis.listOffsets, 7, listing, false))?.topics[0]?.partitions[0]
+    const ended = (await client.send(leaderId, apis.offsetForLeaderEpoch, 4, ofEpoch, false))?.topics[0]?.partitions[0]
+    for (const [errorCode, end = 0] of [
+      [listed?.errorCode, listed?.offset],
+      [ended?.errorCode, ended?.endOffset],
+    ]) {
+      this.#ground.count(errorCode === 0 ? 'zones: lookups' : 'zones: failed lookups')
+      if (errorCode === 0 && end < offset)
+        this.#ground.broken('end went back', `${topic}-${index}: ${end} after ${offset}`)
+    }
+  }
+}

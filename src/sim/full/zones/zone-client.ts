@@ -1,0 +1,133 @@
+/** A client in a zone: its metadata, and its connections, on which responses come in the order of the requests. */
+import type { BufferPool } from '../../../base/buffer-pool.ts'
+import type { Prng } from '../../../base/prng.ts'
+import { ropeOf, sliceRope } from '../../../base/rope.ts'
+import type { Broker } from '../../../broker/broker.ts'
+import type { ConnectionContext } from '../../../broker/request/context.ts'
+import type { Storage } from '../../../engine/api/storage.ts'
+import { copyIn } from '../../../node/links.ts'
+import { type Api, apis } from '../../../wire/api-keys.ts'
+import { decodeResponse, encodeRequest } from '../../../wire/exchange.ts'
+import { frameLengthBytes } from '../../../wire/frame.ts'
+import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import { ProtocolError } from '../../../wire/protocol-error.ts'
+import { inFull } from '../../single/world.ts'
+
+interface ServingLife {
+  readonly isOver: boolean
+  readonly isServing: boolean
+  readonly broker: Broker | null
+  readonly engine: Pick<Storage, 'nodes'> | null
+}
+
+/** What the clients need of a run. */
+export interface ZoneGround {
+  readonly prng: Prng
+  readonly memory: BufferPool
+  readonly machines: ReadonlyMap<number, { readonly rack: string; readonly life: ServingLife | null }>
+  readonly scheduler: { readonly wallMs: number }
+  readonly isBroken: boolean
+  spawn(client: (prng: Prng) => Promise<unknown>): void
+  sleep(ms: number): Promise<void>
+  count(what: string, by?: number): void
+  broken(kind: string, text: string): void
+}
+
+export type DescribedPartition = Body<typeof apis.metadata.response>['topics'][number]['partitions'][number]
+
+interface Connection {
+  readonly life: ServingLife
+  readonly context: ConnectionContext
+  readonly closed: AbortController
+  responded: Promise<unknown>
+}
+
+const checkMs = 500
+const silenceMsMax = 15_000
+
+export class ZoneClient {
+  readonly zone: string
+  readonly #ground: ZoneGround
+  readonly #clientId: string
+  readonly #prng: Prng
+  readonly #connections = new Map<number, Connection>()
+  readonly #partitions = new Map<string, DescribedPartition>()
+
+  constructor(ground: ZoneGround, zone: string, clientId: string) {
+    this.#ground = ground
+    this.zone = zone
+    this.#clientId = clientId
+    this.#prng = ground.prng.fork()
+  }
+
+  partition(topic: string, index: number): DescribedPartition | undefined {
+    return this.#partitions.get(`${topic}-${index}`)
+  }
+
+  /** As real clients do, it accepts another leader unless the epoch is lower. */
+  async refresh(topics: readonly string[]): Promise<void> {
+    const nodeId = this.#prng.pick([...this.#ground.machines.keys()])
+    const request = { topics: topics.map(name => ({ name })), allowAutoTopicCreation: false }
+    for (const { name, partitions } of (await this.send(nodeId, apis.metadata, 12, request, false))?.topics ?? []) {
+      for (const one of partitions) {
+        const key = `${name}-${one.partitionIndex}`
+        if (one.leaderEpoch >= (this.#partitions.get(key)?.leaderEpoch ?? 0)) this.#partitions.set(key, one)
+      }
+    }
+  }
+
+  /** Null if the connection ends first. The request reaches the node within the call. */
+  send<A extends Api>(nodeId: number, api: A, version: number, body: Draft<A['request']>, isInOrder = true) {
+    const ground = this.#ground
+    const connection = this.connectionTo(nodeId)
+    if (connection === null) return Promise.resolve(null)
+    const whole = encodeRequest(api, version, { correlationId: 1, clientId: this.#clientId }, body)
+    const frame = copyIn(ground.memory, sliceRope(whole, frameLengthBytes, whole.length))
+    const handled = (connection.life.broker as Broker).handle(frame, connection.context).then(
+      answer => {
+        const copy = answer && Buffer.concat(answer.chunks as Buffer[], answer.length).subarray(frameLengthBytes)
+        answer?.release?.()
+        const isAcross = ground.machines.get(nodeId)?.rack !== this.zone
+        if (isAcross) ground.count('zones: bytes across', whole.length + (copy?.length ?? 0))
+        return copy && decodeResponse(api, version, ropeOf(copy)).body
+      },
+      error => {
+        if (!(error instanceof ProtocolError) && !connection.life.isOver) ground.broken('request failed', inFull(error))
+        connection.closed.abort()
+        return null
+      },
+    )
+    const response = Promise.all([this.#unlessSilent(connection, handled), isInOrder ? connection.responded : null])
+    if (isInOrder) connection.responded = response
+    return response.then(([body]) => (connection.closed.signal.aborted ? null : body))
+  }
+
+  async #unlessSilent<T>({ life, closed }: Connection, handled: Promise<T | null>): Promise<T | null> {
+    const result = handled.then(value => ({ value }))
+    for (let waitedMs = 0; waitedMs < silenceMsMax && !life.isOver; waitedMs += checkMs) {
+      const done = await Promise.race([result, this.#ground.sleep(checkMs)])
+      if (done !== undefined && !life.isOver) return done.value
+    }
+    closed.abort()
+    return null
+  }
+
+  /** The same object until it is closed. */
+  connectionTo(nodeId: number): Connection | null {
+    const known = this.#connections.get(nodeId)
+    if (known !== undefined && !known.closed.signal.aborted) return known.life.isServing ? known : this.#close(known)
+    const life = this.#ground.machines.get(nodeId)?.life
+    if (life?.isServing !== true) return null
+    const closed = new AbortController()
+    const from = { principal: 'User:simulated', clientHost: '/127.0.0.1', listener: 'OTHER' }
+    const context = { ...from, advertised: { host: 'simulated', port: 9092 }, signal: closed.signal }
+    const connection = { life, context, closed, responded: Promise.resolve() }
+    this.#connections.set(nodeId, connection)
+    return connection
+  }
+
+  #close({ closed }: Connection): null {
+    closed.abort()
+    return null
+  }
+}
