@@ -3,7 +3,7 @@
  * uploads and deletes.
  *
  * A1 Named exists: what a record, or the newest copy of the metadata, names lies in the store.
- * A2 Covered stays: the archived stretch of a segment only grows, until the log start passes it.
+ * A2 Covered stays: the archived stretch of a segment only grows, until the log start passes it or its topic disables tiered storage.
  * A3 No last copy: a segment without copies on disks is archived whole, and a copy of the metadata in the store says so.
  * (A6, one name for one content, is the simulated store's own business. The others show in what clients read.)
  */
@@ -47,6 +47,8 @@ export class ArchiveOracle {
   readonly #world: ArchiveGround
   /** By segment. */
   readonly #covered = new Map<number, number>()
+  /** At the last look. */
+  readonly #topicVersions = new Map<string, number>()
   readonly #restored = new Set<number>()
   #newestKey = ''
   #newest: Metadata | null = null
@@ -87,7 +89,7 @@ export class ArchiveOracle {
     for (const named of segmentsOf(metadata)) {
       const { segment, name } = named
       const covered = archivedEnd(segment)
-      if (covered < (this.#covered.get(segment.id) ?? 0))
+      if (covered < (this.#covered.get(segment.id) ?? 0) && !this.#mayHaveLeft(metadata, named))
         this.#world.broken('covered less', `${name} ends at ${covered}`)
       this.#covered.set(segment.id, covered)
       const isReleased =
@@ -100,6 +102,16 @@ export class ArchiveOracle {
         !this.#restored.has(segment.id)
       if (isReleased) this.#checkReleased(named, newest)
     }
+    for (const { id, version } of metadata.topics.values()) this.#topicVersions.set(id, version)
+  }
+
+  /** Its topic has disabled tiered storage, perhaps only between two looks, and enough replicas have it. */
+  #mayHaveLeft({ topics }: Metadata, { segment, partition }: Named): boolean {
+    const topic = [...topics.values()].find(({ id }) => partition.startsWith(id))
+    const isTiered = topic?.configs.get('remote.storage.enable')
+    if (topic === undefined || isTiered === undefined || isStored(segment)) return false
+    const wasDisabled = isTiered === 'false' || topic.version !== this.#topicVersions.get(topic.id)
+    return wasDisabled && (segment.complete?.length ?? 0) >= segment.ackQuorum
   }
 
   #checkReleased({ segment, name, partition }: Named, newest: Metadata | null): void {
