@@ -115,3 +115,16 @@ describe('an old node and two restores, in every order', () => {
     assert.match(search({ comparesNoClaims: true }).flaw ?? '', /two heirs/)
   })
 })
+
+it('advises --take-over and keeping the directory only where the node is not stateless', () => {
+  const found = { copies: [copyOf(1, 1)], claims: [] }
+  const flags = { isOlder: false, isFirst: false, hasObjects: true }
+  const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: 1, ...flags }
+  const whyOf = (isStateless: boolean) => {
+    const standing = standingOf(found, { ...own, isStateless })
+    assert.equal(standing.kind, 'stopped')
+    return standing.why
+  }
+  assert.match(whyOf(false), /keep this data directory.*--take-over/)
+  assert.doesNotMatch(whyOf(true), /keep this data directory|--take-over/)
+})

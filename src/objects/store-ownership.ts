@@ -62,6 +62,8 @@ export interface Own {
   readonly isFirst: boolean
   /** The metadata names objects. */
   readonly hasObjects: boolean
+  /** Its data directory holds nothing that an operator should keep. */
+  readonly isStateless?: boolean
 }
 
 export type Standing =
@@ -99,7 +101,10 @@ export function standingOf(found: Found, own: Own): Standing {
   const era = newestEra(found)
   if (era > own.era) {
     const isOwn = !isContested(found, era, own.isOurs) && !found.copies.some(copy => copy.era === era)
-    return isOwn ? { kind: 'claimed', era } : stopped(`${restoredElsewhere(era, own.era)}; ${advice}`)
+    if (isOwn) return { kind: 'claimed', era }
+    return stopped(
+      own.isStateless === true ? restartedText(era, own.era) : `${restoredElsewhere(era, own.era)}; ${advice}`,
+    )
   }
   if (own.isOlder || (own.isFirst && found.copies.some(copy => isLater(copy, own)))) return olderDirectory
   if (found.copies.length === 0 && own.hasObjects && own.applied !== null) return emptiedStore
@@ -116,6 +121,9 @@ const stopped = (why: string): Standing => ({ kind: 'stopped', why })
 
 const restoredElsewhere = (era: number, own: number) =>
   `this cluster was restored from its object store elsewhere, or tidelog cluster recover was run after this data directory was backed up or stopped (era ${era}, and this is era ${own})`
+
+const restartedText = (era: number, own: number) =>
+  `other nodes have restarted this cluster from its object store (era ${era}, and this is era ${own}); they have every record that this node acknowledged`
 
 const advice =
   'nothing is uploaded from here any more, so keep this data directory: it may have records that the restored or recovered cluster lacks. ' +

@@ -515,6 +515,7 @@ export class MetadataCopies implements MetadataCopiesView {
       isOlder: older.isKnown,
       applied: hasCaughtUp(node()) ? metadata.applied : null,
       isFirst: !this.#hasPut,
+      isStateless: metadata.isStateless,
       hasObjects: [...metadata.topics.values()].some(topic => topic.partitions.some(hasObjects)),
     })
   }
