@@ -5,7 +5,7 @@
 import { crc32c, joinCrc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { type Rope, ropeOf } from '../../base/rope.ts'
+import { crc32cOfRope, type Rope, ropeFrom, ropeOf } from '../../base/rope.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import { offset, segmentId } from '../../cluster/record-tables.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -69,16 +69,20 @@ type Owner = Pick<Journal, 'id' | 'nodeId' | 'incarnation'>
 
 export const bytesOf = (batches: readonly Buffer[]): number => batches.reduce((sum, { length }) => sum + length, 0)
 
+/** Batches of this average size are put as they are. Smaller ones are joined, so that a put does not write thousands of pieces. */
+const uncopiedBytesMin = 64 * 1024
+
 export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object: JournalObject): Encoded {
   const { number, storedBelow } = object
   const header = encodeHeader({ kind: 'j', clusterId, name: { ...journal, number } })
-  const batches = Buffer.concat(object.parts.flatMap(part => part.batches))
+  const all = ropeFrom(object.parts.flatMap(part => part.batches))
+  const batches = all.length >= all.chunks.length * uncopiedBytesMin ? all : ropeOf(Buffer.concat(all.chunks))
   const parts = object.parts.map(part => ({ ...part, length: bytesOf(part.batches) }))
-  const crc = crc32c(batches)
+  const crc = crc32cOfRope(batches, 0, batches.length)
   const directory = encodeRecord(journalDirectory, { journal: journal.id, number, storedBelow, crc, parts })
   const footer = encodeFooter('j', objectHeaderBytes + batches.length, directory)
   const sum = crc32c(footer, crc32c(directory, joinCrc32c(crc32c(header), crc, batches.length)))
-  return { body: ropeOf(header, batches, directory, footer), crc32c: sum }
+  return { body: ropeOf(header, ...batches.chunks, directory, footer), crc32c: sum }
 }
 
 /** Every node makes the same bytes. */
