@@ -1,0 +1,156 @@
+/**
+ * Three stateless nodes with a real S3 server are killed, wiped and frozen, singly and all at once, while real clients produce, transact
+ * and consume in a group. At the end all directories are deleted once more, and everything is read from the store.
+ *
+ *     KILLS_CYCLES=9 KILLS_SEED=7 npm run kills -- --stateless      50 by default; nine have each fault once
+ *     KILLS_FAULT='frozen' npm run kills -- --stateless             only faults with this in their name: see stateless-faults.ts
+ *     KILLS_SET='tidelog.store.ack.ms=250' npm run kills -- --stateless
+ */
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, it } from 'node:test'
+import { Prng } from '../../src/base/prng.ts'
+import { ask } from '../support/http.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
+import { withoutKcat } from '../support/kcat.ts'
+import { Machines } from '../support/machines.ts'
+import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { steadyPort } from '../support/tidelog.ts'
+import { eventually, within } from '../support/waiting.ts'
+import { Clients, topics } from './clients.ts'
+import { type Scene, start, statelessFaults, wipe } from './stateless-faults.ts'
+import { Marks } from './stateless-marks.ts'
+import { tableSet } from './table.ts'
+
+const { KILLS_CYCLES = 50, KILLS_SEED = Date.now() % 1_000_000_000, KILLS_FAULT = '', KILLS_SET = '' } = process.env
+const [cycles, seed] = [Number(KILLS_CYCLES), Number(KILLS_SEED)]
+const faults = Object.entries(statelessFaults).filter(([name]) => name.includes(KILLS_FAULT))
+
+const waitMs = 90_000
+/** What a node rightly says when it wakes, or while the S3 server is away. */
+const expectedErrors =
+  /another node has sealed it|have restarted this cluster from its object store|the store cannot be reached/
+const set = {
+  'tidelog.store.ack.ms': 50,
+  // Journals are gathered and trimmed, and cache copies dropped, between two faults.
+  'tidelog.store.shared.bytes': 1 << 20,
+  'tidelog.store.cache.bytes': 1 << 20,
+  'remote.log.manager.task.interval.ms': 500,
+  'offsets.topic.num.partitions': 3,
+  'transaction.state.log.num.partitions': 3,
+  'group.initial.rebalance.delay.ms': 0,
+  // The clients of the load use the listener without authentication.
+  'super.users': 'User:ANONYMOUS',
+  ...tableSet,
+  ...Object.fromEntries(KILLS_SET.split(',').flatMap(each => (each === '' ? [] : [each.split('=', 2)]))),
+}
+
+// When something went wrong, clients are left that would try again for ever.
+after(() => setTimeout(() => process.exit(), 3_000).unref())
+
+const skip = skipWithoutS3 || withoutKcat
+it(`stateless nodes lose and repeat nothing in ${cycles} faults (KILLS_SEED=${seed})`, { skip }, async test => {
+  assert.ok(faults.length > 0, `no fault has "${KILLS_FAULT}" in its name`)
+  const prng = new Prng(seed)
+  const story: string[] = []
+  const note = (what: string) => story.push(`${new Date().toISOString()} ${what}`)
+  await using dir = await tempDir()
+  await using store = await S3Server.start(join(dir.path, 's3'))
+  await using cluster = await startCluster(dir.path, store)
+  try {
+    const { address } = cluster
+    const brokers = { address, runningAddress: address, leaderOf: cluster.leaderOf.bind(cluster) }
+    const clients = new Clients(brokers, prng.fork(), note)
+    const marks = new Marks(cluster)
+    const strike = async () => {
+      await clients.progress()
+      for (let cycle = 0, left: typeof faults = []; cycle < cycles; cycle++) {
+        if (left.length === 0) left = cycle === 0 ? [...faults] : shuffled(faults, prng)
+        const [name, fault] = left.shift() as (typeof faults)[number]
+        const nodes = shuffled(cluster.nodes, prng) as unknown as Scene['nodes']
+        await marks.add()
+        note(`${name}; order of nodes: ${nodes.map(({ nodeId }) => nodeId)}`)
+        const startMs = performance.now()
+        const seconds = () => ((performance.now() - startMs) / 1000).toFixed(1)
+        await fault({ nodes, store, prng })
+        await ready(cluster)
+        const served = seconds()
+        note('ready')
+        await marks.check()
+        await clients.progress()
+        // A diagnostic would appear only at the end, many minutes later.
+        console.log(`${cycle + 1}. ${name}: ready after ${served} s, all clients continue after ${seconds()} s`)
+      }
+    }
+    await Promise.race([strike(), clients.ended]).finally(() => clients.stop())
+    await within(waitMs, 'the end of the clients', clients.ended)
+    test.diagnostic(`acknowledged: ${clients.summary}`)
+
+    const anomalies = await clients.judgeStored()
+    note('everything is read again from empty directories')
+    await wipe(cluster.nodes)
+    await start(cluster.nodes)
+    await ready(cluster)
+    anomalies.push(...(await clients.judgeStored()), ...(await clients.judgeHeard()))
+    for (const anomaly of anomalies) note(anomaly)
+    assert.equal(anomalies.length, 0, `${anomalies.length} anomalies:\n${anomalies.slice(0, 20).join('\n')}`)
+    note('no anomalies')
+    await marks.check()
+    await marks.use(cluster.node(1).process.portOf('SASL_PLAINTEXT'))
+    const lines = cluster.nodes.flatMap(({ said }) => said.split('\n'))
+    assert.deepEqual(
+      lines.filter(line => /"level":"(error|fatal)"/.test(line) && !expectedErrors.test(line)),
+      [],
+    )
+  } catch (error) {
+    const folder = join(tmpdir(), `tidelog-kills-${seed}`)
+    for (const { process } of cluster.nodes) process.signal('SIGCONT')
+    await cluster.saveFacts(folder)
+    await writeFile(join(folder, 'story.log'), `${story.join('\n')}\n`)
+    test.diagnostic(`what happened, and the nodes' logs: ${folder}`)
+    throw error
+  }
+})
+
+async function startCluster(dir: string, store: S3Server): Promise<Machines> {
+  const flags = ['--stateless', '--store', store.storeUrl()]
+  const env = { ...s3Environment, TIDELOG_FIRST_USER: 'admin:made up for this test' }
+  const cluster = await Machines.layOut({ dir, canBeCut: false, flags, env })
+  for (const node of cluster.nodes) {
+    const listeners = `PLAINTEXT://127.0.0.1:${node.port},SASL_PLAINTEXT://127.0.0.1:${await steadyPort()}`
+    node.options = { ...node.options, set: { ...set, listeners } }
+  }
+  await cluster.startAll()
+  await using client = await KafkaClient.connect(cluster.node(1).port)
+  for (const { name, partitions, configs } of topics) await client.createTopic(name, partitions, configs)
+  return cluster
+}
+
+/** Every node is ready, and knows a leader for every partition. A node that exits by itself fails the test at once. */
+async function ready(cluster: Machines): Promise<void> {
+  let why = ''
+  const isReady = async (nodeId: number) => {
+    const { status, text } = await ask(cluster.node(nodeId).httpPort, '/readyz')
+    const leaderless = status === 200 ? (await cluster.partitions(nodeId)).filter(({ leader }) => leader < 0) : []
+    why = `node ${nodeId} says ${text.trim()}, with ${leaderless.length} partitions without a leader`
+    return status === 200 && leaderless.length === 0
+  }
+  const areReady = async () => {
+    for (const { nodeId, process } of cluster.nodes) {
+      assert.ok(process.isRunning, `node ${nodeId} has exited: ${process.stderr.slice(-1000)}`)
+      if (!(await isReady(nodeId).catch(() => false))) return false
+    }
+    return true
+  }
+  await eventually(waitMs, 'a ready cluster', areReady, 200).catch(error => {
+    throw new Error(`${(error as Error).message}: ${why}`)
+  })
+}
+
+function shuffled<T>(items: readonly T[], prng: Prng): T[] {
+  const left = [...items]
+  return items.map(() => left.splice(prng.between(0, left.length), 1)[0] as T)
+}
