@@ -9,6 +9,7 @@ import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import {
   array,
+  bool,
   int16,
   int32,
   int64,
@@ -17,6 +18,7 @@ import {
   records,
   string,
   struct,
+  tagged,
   uint32,
 } from '../../wire/messages/schema.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
@@ -32,7 +34,16 @@ export const beginBackupApi = peerApi(
   message({
     name: 'BeginBackupResponse',
     ...peerTable('beginBackup'),
-    body: { ...outcome, backup: int64, takenAtMs: int64, clusterId: string, nodeId: int32, nodes: int32, files: int32 },
+    body: {
+      ...outcome,
+      backup: int64,
+      takenAtMs: int64,
+      clusterId: string,
+      nodeId: int32,
+      nodes: int32,
+      files: int32,
+      hasDisklessTopics: tagged(0, 0, bool, false),
+    },
   }),
 )
 
@@ -100,6 +111,7 @@ const handlers: readonly Handler[] = [
       nodeId,
       nodes,
       files: begun.files.length,
+      hasDisklessTopics: parts.storage.topics().some(({ settings }) => settings.flush === 'store'),
     }
   }),
   backupHandler(listBackupApi, (backups, { backup, from }) => {

@@ -27,6 +27,7 @@ export interface Manifest {
   readonly nodeId: number
   /** That the cluster had, this one among them. */
   readonly nodes: number
+  readonly hasDisklessTopics?: boolean
   readonly program: string
   readonly files: readonly StoredFile[]
 }
@@ -35,6 +36,9 @@ export interface Stored {
   readonly path: string
   readonly manifest: Manifest
 }
+
+export const disklessNote =
+  'a backup has no records of diskless topics; after the loss of all disks, tidelog start --store URL --restore brings them back, and a start from the backup does not'
 
 const manifestName = 'backup.json'
 /** Lines of what an unfinished backup has for good. */

@@ -11,7 +11,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
 import { Progress } from '../terminal/progress.ts'
-import { findBackup, isBackupPath, type StoredFile, syncFolders } from './folder.ts'
+import { disklessNote, findBackup, isBackupPath, type StoredFile, syncFolders } from './folder.ts'
 
 const pieceBytes = 4 << 20
 /** What an empty volume may have. */
@@ -45,6 +45,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   } finally {
     await lock.release()
   }
+  if (manifest.hasDisklessTopics === true) note(disklessNote)
   const bytes = manifest.files.reduce((sum, file) => sum + file.end, 0)
   const row = { dataDir: target, backup: path, files: manifest.files.length, bytes }
   await show(flags.output, {

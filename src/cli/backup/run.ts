@@ -28,6 +28,7 @@ import { type Fetched, fetchFiles, MomentLost } from './fetch.ts'
 import {
   backupsIn,
   copy,
+  disklessNote,
   findBackup,
   isBackupPath,
   keepNewest,
@@ -154,6 +155,7 @@ async function backUp(folder: string, broker: Asking, signal: AbortSignal): Prom
       clusterId,
       nodeId,
       nodes,
+      ...(begun.hasDisklessTopics && { hasDisklessTopics: true }),
       program: version(),
       files: [...files, ...fresh].sort((a, b) => (a.path < b.path ? -1 : 1)),
     }
@@ -297,6 +299,7 @@ async function tell({ path, manifest, newBytes, damaged }: Made, removed: readon
         [row],
       ),
   })
+  if (manifest.hasDisklessTopics === true) note(disklessNote)
   if (removed.length > 0) note(`${counted(removed.length, 'older backup')} removed`)
   if (damaged.length === 0) return
   const shown = damaged.slice(0, 5).join(', ')
