@@ -20,10 +20,10 @@ import { emptyDirectory, statelessIdentity } from './directory.ts'
 import { findCluster, foundCluster, mustBeStateless, patientStore, storedCluster } from './store.ts'
 
 /**
- * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `outdated`: any
- * other reason.
+ * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `older`: the
+ * store has more of this era than the controller, as after a start from a backup. `outdated`: any other reason.
  */
-export type Discard = 'outdated' | 'fenced'
+export type Discard = 'outdated' | 'fenced' | 'older'
 
 export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
   readonly store: ObjectStore
@@ -65,9 +65,8 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
     throw new TidelogError('CONFIG', sentence)
   }
   await emptyDirectory(disk)
-  const known = identity?.clusterId ?? null
-  if (neighbors !== null) return new EmptyNode(parts, neighbors, known).enter()
-  return { identity: await restart(parts, known ?? (await findCluster(store, named, null))) }
+  if (neighbors !== null) return new EmptyNode(parts, neighbors, identity).enter()
+  return { identity: await restart(parts, identity?.clusterId ?? (await findCluster(store, named, null))) }
 }
 
 /** For a node that knows its id; a node with `--join` gets it from the cluster. */
@@ -103,15 +102,18 @@ function withPatience(parts: EntryParts): EntryParts {
 class EmptyNode {
   readonly #parts: EntryParts
   readonly #neighbors: Neighbors
+  /** The era of a directory that was older than the store; otherwise -1. */
+  readonly #olderEra: number
   #clusterId: ClusterId | null
   #stored: StoredCluster | null = null
   #hasAskedStore = false
   #sinceMs: number
 
-  constructor(parts: EntryParts, neighbors: Neighbors, clusterId: ClusterId | null) {
+  constructor(parts: EntryParts, neighbors: Neighbors, before: NodeIdentity | null) {
     this.#parts = parts
     this.#neighbors = neighbors
-    this.#clusterId = clusterId
+    this.#clusterId = before?.clusterId ?? null
+    this.#olderEra = parts.discard === 'older' && before !== null ? before.statelessEra : -1
     this.#sinceMs = parts.clock.monotonicMs()
   }
 
@@ -160,7 +162,8 @@ class EmptyNode {
     this.#stored = this.#clusterId === null ? null : await storedCluster(store, this.#clusterId)
     if (this.#hasAskedStore && (this.#stored?.era ?? 0) > before) this.#sinceMs = clock.monotonicMs()
     this.#hasAskedStore = true
-    return decideNow()
+    // Joining the other nodes would bring back the old metadata that they share.
+    return this.#stored?.era === this.#olderEra ? { do: 'restart' } : decideNow()
   }
 
   get #waitedMs(): number {

@@ -80,6 +80,8 @@ export class StatelessWatch {
     if (newest > era) {
       const why = `the cluster was restarted from its object store (era ${newest}, and this node is of era ${era})`
       this.#discard(engine.node.leader === null ? 'outdated' : 'fenced', why)
+    } else if (engine.archive?.copies.isOlder === true) {
+      this.#discard('older', 'the data directory is older than the object store, and the cluster restarts from there')
     } else if (this.#isToRestart(others)) {
       this.#discard('outdated', 'the cluster has lost its majority, and restarts from its object store')
     }

@@ -108,6 +108,8 @@ const retryMsMax = 30_000
 export class MetadataCopies implements MetadataCopiesView {
   /** How far everything in the store was checked; the next life, or the next leader, goes on there. */
   scrubbed: ScrubPlace | null = null
+  /** As the leader, this node has found a later state of its era in the store. */
+  isOlder = false
   readonly #parts: MetadataCopiesParts
   readonly #warnings: StoreWarnings
   readonly #log: MetadataLog
@@ -531,6 +533,7 @@ export class MetadataCopies implements MetadataCopiesView {
     this.#isStopped = true
     this.#isOpen = false
     if (isOlder) {
+      this.isOlder = true
       this.#parts.older.note()
       // By that file the next start knows the disks of its cluster. A disk that fails is reported by whoever writes it.
       this.#parts.saveMetadata().catch(() => {})

@@ -11,6 +11,7 @@ import type { SimulatedBucket } from '../fakes/object-store.ts'
 import { startLimitMs } from './cluster.ts'
 import { storedTuning } from './diskless-scenarios.ts'
 import { anyFault } from './faults.ts'
+import { takeBackup } from './restore.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 
 /** From the start of the last empty node to an acknowledgement in every partition. */
@@ -68,6 +69,33 @@ const majority: NodesScenario = {
     await wipeAndStart(run, staysAway ? [second] : [second, third])
     await run.until(() => eraOf(run) > era, restartedMs)
     await run.mustTake(writableMs)
+  },
+}
+
+const oldDirectories: NodesScenario = {
+  ...stateless,
+  name: 'stateless-old-directories',
+  title: 'all nodes start from old copies of their directories, and the cluster restarts from the store by itself',
+  run: async run => {
+    const changes = new Changes(run)
+    await whenWhole(run)
+    const taking = Promise.all(
+      run.engines.map(async ({ nodeId, backups }) => [nodeId, await takeBackup(backups)] as const),
+    )
+    const backups = (await run.complete(taking, startLimitMs))?.value ?? []
+    await run.pass(3000 * run.prng.float())
+    await changes.makeOne()
+    const era = eraOf(run)
+    for (const nodeId of run.nodeIds) run.kill(nodeId)
+    run.forgetMetadata()
+    for (const [nodeId, backup] of backups) {
+      if (typeof backup === 'string') return run.broken('refused backup', backup)
+      await run.machine(nodeId).restore(backup)
+    }
+    for (const nodeId of run.shuffledNodeIds()) run.start(nodeId)
+    await run.until(() => eraOf(run) > era, restartedMs)
+    await run.mustTake(writableMs)
+    await changes.check()
   },
 }
 
@@ -178,7 +206,15 @@ const absent: NodesScenario = {
   },
 }
 
-export const statelessScenarios: readonly NodesScenario[] = [allDisks, majority, besideLiving, deletions, mixed, absent]
+export const statelessScenarios: readonly NodesScenario[] = [
+  allDisks,
+  majority,
+  oldDirectories,
+  besideLiving,
+  deletions,
+  mixed,
+  absent,
+]
 
 const eraOf = (run: NodesRun) => Math.max(0, ...run.engines.map(({ identity }) => identity.statelessEra))
 
