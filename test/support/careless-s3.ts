@@ -18,7 +18,10 @@ export class CarelessS3 implements AsyncDisposable {
   deletes: 'work' | 'denied per key' | 'denied' | 'ignored' = 'work'
   /** Some servers without versioning send a version ID all the same. */
   sendsVersionIds = false
+  /** Of several puts of a new object only one succeeds. */
+  isAtomic = false
   readonly #server: Server
+  #silence: Promise<void> | null = null
 
   private constructor() {
     this.#server = createServer((request, response) => {
@@ -36,8 +39,16 @@ export class CarelessS3 implements AsyncDisposable {
     return `s3://tide/careless?endpoint=http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
+  /** Requests wait until the result is called. */
+  fallSilent(): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#silence = promise
+    return resolve
+  }
+
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = Buffer.concat(await request.toArray())
+    await this.#silence
     const url = new URL(request.url ?? '/', 'http://localhost')
     const key = decodeURIComponent(url.pathname.replace(/^\/tide\/?/, ''))
     if (this.isReadOnly && request.method !== 'GET') {
@@ -47,7 +58,7 @@ export class CarelessS3 implements AsyncDisposable {
     } else if (request.method === 'PUT') {
       const isTaken = request.headers['if-none-match'] === '*' && this.objects.has(key)
       // Others who ask meanwhile are told the same.
-      await sleep(5)
+      if (!this.isAtomic) await sleep(5)
       if (!isTaken) this.objects.set(key, body)
       response.writeHead(isTaken ? 412 : 200, this.sendsVersionIds ? { 'x-amz-version-id': '7e5f' } : {}).end()
     } else if (key === '') response.end(this.#list(url.searchParams))
