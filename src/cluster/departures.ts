@@ -7,7 +7,7 @@
  * The conditions are checked here, as the command is applied, so they also hold between two operators who act at the same time.
  */
 import type { NodeId } from '../base/ids.ts'
-import { type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
+import { isStored, needsNoReplica, type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
 import { withArrival } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
@@ -76,13 +76,19 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId): Refused | null 
   const left = others.filter(mayStore).length
   if (left === 0) return refused('INVALID', `${without} no node is left to store replicas`)
   const names = [...topics.values()]
-    .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(({ config }) => config.replicas > left))
+    .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(one => nodesNeeded(one) > left))
     .map(({ name }) => name)
     .sort()
   if (names.length === 0) return null
   const nodesLeft = left === 1 ? '1 node is' : `${left} nodes are`
   const todo = 'add a node, or lower the replication factor'
   return refused('INVALID', `${without} only ${nodesLeft} left for the replicas of ${someOf(names)}; ${todo}`)
+}
+
+/** The replication factor of a stored topic holds only for segments from before it became one. */
+function nodesNeeded({ config, chain }: Partition): number {
+  const isReplicated = (one: Segment) => one.state !== 'deleting' && !isStored(one) && !needsNoReplica(one)
+  return config.flush !== 'store' || chain.some(isReplicated) ? config.replicas : 1
 }
 
 function whyNotExpendable(metadata: Metadata, nodeId: NodeId): Refused | null {

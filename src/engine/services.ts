@@ -5,7 +5,7 @@
 
 import { Backups } from '../backup/backups.ts'
 import type { KeepingDisk } from '../backup/keeping-disk.ts'
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId, SegmentId } from '../base/ids.ts'
 import { type Command, diskless } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { Outcome } from '../cluster/outcome.ts'
@@ -69,7 +69,8 @@ export class Services {
     const shared = { store, copies, node, others, compute, propose, onEvent, fail }
     this.#parts = parts
     this.archive = openArchive(parts)
-    this.diskless = this.archive && openDiskless(this.archive, parts)
+    const corruptSegments = () => this.integrity.corruptReplicas().map(({ segment }) => segment)
+    this.diskless = this.archive && openDiskless(this.archive, parts, corruptSegments)
     copies.cacheWatcher = this.diskless
     const rewriting = this.archive === null ? undefined : rewritingIn(this.archive)
     if (rewriting !== undefined)
@@ -91,7 +92,8 @@ export class Services {
       files: () => [...store.filesNow(), ...copies.staged.filesNow()],
     })
     this.retention = new RetentionTicks({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
-    this.health = new ClusterHealth({ clock, node, storage, others, onEvent })
+    const waitsForStore = () => this.diskless?.isStalled === true
+    this.health = new ClusterHealth({ clock, node, storage, others, waitsForStore, onEvent })
     this.#replication = new ReplicationKeeper({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 
@@ -128,10 +130,10 @@ export class Services {
   }
 }
 
-function openDiskless(archive: Archive, { io, fail }: ServicesParts): Diskless {
+function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegments: () => SegmentId[]): Diskless {
   const { parts, copies, reader } = archive
   const opened = new Diskless(
-    { ...parts, volume: io.volume ?? null, fail },
+    { ...parts, volume: io.volume ?? null, corruptSegments, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
   archive.otherWarning = () => opened.warning

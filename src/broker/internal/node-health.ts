@@ -18,6 +18,7 @@ export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive'
         corruptReplicas: replicas.slice(0, listedMax),
         storeProblem,
         isRestoring: storage.health?.isRestoring ?? false,
+        waitsForStore: storage.health?.waitsForStore ?? false,
       }
     },
     failed: (_request, error) => ({

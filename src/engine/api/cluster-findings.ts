@@ -16,6 +16,7 @@ const problemCodes = {
   NO_LEADER: 'failing',
   RECORDS_OFFLINE: 'failing',
   TOO_FEW_IN_SYNC: 'failing',
+  STORE_UNAVAILABLE: 'failing',
   METADATA_BEHIND: 'degraded',
   STORE_STOPPED: 'degraded',
   NODE_DOWN: 'degraded',

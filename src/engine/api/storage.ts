@@ -136,6 +136,8 @@ export interface Health {
   ownCorruption(): CorruptionReport
   /** This node started from a backup, and has not yet corrected what the metadata says of its replicas. */
   readonly isRestoring: boolean
+  /** Producers of stored topics have waited long for the object store at this node. */
+  readonly waitsForStore: boolean
   /** Asks all nodes that are up for their corrupt replicas, and for other problems that only they know of. */
   askNodes(): Promise<{ readonly corruption: CorruptionReport; readonly nodeProblems: readonly ClusterProblem[] }>
   /** A command of feature level 10, which a node of an earlier release that is down does not block. */

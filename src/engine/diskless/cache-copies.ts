@@ -14,6 +14,7 @@ const rollsMax = 8
 export function dueUploads({ node, copies }: DisklessParts, segments: readonly JournalSegment[]): Upload[] {
   const { topics } = node().metadata
   return segments.flatMap(({ partition, segment }) => {
+    if (topics.get(partition.topicId)?.isDeleting !== false) return []
     const isDue = segment.state === 'sealed' && isInJournal(segment) && copies.find(segment.id)?.copy.isFlushed === true
     return isDue ? { topic: topics.get(partition.topicId)?.name ?? '', partition, segment: segment.id } : []
   })

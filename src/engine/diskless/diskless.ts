@@ -7,7 +7,7 @@ import type { SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { Batch } from '../../chain/messages.ts'
-import type { PartitionId } from '../../chain/segment.ts'
+import { isInJournal, type PartitionId } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
@@ -198,12 +198,16 @@ export class Diskless implements CacheWatcher {
     }
   }
 
+  /** Producers have waited for so long that health says so. */
+  get isStalled(): boolean {
+    return (this.#writer?.stillMs ?? 0) >= warnMs
+  }
+
   /** Why stored topics take no records here; null while they do. */
   get warning(): string | null {
-    const isStill = (this.#writer?.stillMs ?? 0) >= warnMs
     return (
       this.#takeovers.problem ??
-      (isStill ? 'topics with tidelog.flush=store wait for the object store' : null) ??
+      (this.isStalled ? 'topics with tidelog.flush=store wait for the object store' : null) ??
       this.#volume?.problem ??
       null
     )
@@ -244,6 +248,11 @@ export class Diskless implements CacheWatcher {
       return
     }
     writer.look()
+    const corrupt = this.#parts.corruptSegments().find(id => {
+      const found = node().metadata.journals.segment(writer.id, id)
+      return found !== undefined && isInJournal(found.segment)
+    })
+    if (corrupt !== undefined) writer.close(`the cache copy of segment ${corrupt} is corrupt`)
     if (node().roomOf(nodeId) !== 'none') this.#hadRoomMs = clock.monotonicMs()
     else if (clock.monotonicMs() - this.#hadRoomMs > fullMsMax) writer.close('the disk is full')
     this.#run('uploads', () => this.#uploader.look())

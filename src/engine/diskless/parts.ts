@@ -1,10 +1,13 @@
 /** What the pieces of diskless storage have in common. */
+import type { SegmentId } from '../../base/ids.ts'
 import type { Volume } from '../../io/volume.ts'
 import type { ArchiveParts } from '../tiering/parts.ts'
 
 export interface DisklessParts extends ArchiveParts {
   /** Null without `--journal-store`. */
   readonly volume: Volume | null
+  /** Those of which this node has a corrupt copy. */
+  readonly corruptSegments: () => readonly SegmentId[]
   /** An invariant is broken; the process must stop. */
   readonly fail: (error: unknown) => void
 }

@@ -132,6 +132,7 @@ export class Takeovers {
   async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
     const { clusterId, storeFor, nextName, node, clock, logs, report } = this.#parts
     const pending = pendingSegments(node().metadata, journal.id)
+    if (pending.length === 0) return
     // Readers and retrying producers are shown what is taken in, so a restore must find these segments too.
     const stored = whenStored(this.#parts)
     stored.catch(() => {})
@@ -141,8 +142,11 @@ export class Takeovers {
       const advice = 'put the object back, or start a node with --accept-data-loss to continue without its records'
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
+    const store = this.#patient(storeFor('journal'))
+    // A node from an old backup gives names that the newer history has used. Nothing of its metadata is ever stored.
+    const put: JournalStore['put'] = (...request) => stored.then(() => store.put(...request))
     const stores = {
-      store: this.#patient(storeFor('journal')),
+      store: { ...store, put },
       journalStore: journalStore && this.#patient(journalStore),
     }
     const taken = await takeOverJournal({ clusterId, ...stores, nextName, onLoss }, journal, pending)

@@ -25,12 +25,14 @@ import { Departures } from './departures.ts'
 import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
+import { storeUnavailable, takeoverProblems } from './stored-topics.ts'
 
 export interface ClusterHealthParts {
   readonly clock: Clock
   readonly node: () => Node
   readonly storage: Pick<Storage, 'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive'>
   readonly others: () => OtherCopies | null
+  readonly waitsForStore: () => boolean
   readonly onEvent: (event: BrokerEvent) => void
 }
 
@@ -85,13 +87,22 @@ export class ClusterHealth implements Health {
     const failing =
       warning === null ? [] : [{ code: 'STORE_FAILING', message: `node ${node.peer.nodeId}: ${warning}` } as const]
     return {
-      problems: [...memberProblems(node), ...ofStore],
+      problems: [
+        ...memberProblems(node),
+        ...ofStore,
+        ...(this.waitsForStore ? [storeUnavailable(node.peer.nodeId)] : []),
+        ...takeoverProblems(node.metadata),
+      ],
       notes: [...notes, ...failing, ...sizeNotes(node.metadata)],
     }
   }
 
   ownCorruption(): CorruptionReport {
     return this.#corruptionWith(new Map())
+  }
+
+  get waitsForStore(): boolean {
+    return this.#parts.waitsForStore()
   }
 
   get isRestoring(): boolean {
@@ -106,12 +117,13 @@ export class ClusterHealth implements Health {
     const storeProblems = responses.flatMap(([nodeId, health]) =>
       health?.storeProblem == null ? [] : [storeStopped(nodeId, health.storeProblem)],
     )
+    const waiting = responses.flatMap(([nodeId, health]) => (health?.waitsForStore ? [storeUnavailable(nodeId)] : []))
     const restoring = responses.flatMap(([nodeId, health]): ClusterProblem[] =>
       health?.isRestoring === true
         ? [{ code: 'CATCHING_UP', message: `node ${nodeId} is still checking the replicas in its backup` }]
         : [],
     )
-    return { corruption: this.#corruptionWith(replicas), nodeProblems: [...storeProblems, ...restoring] }
+    return { corruption: this.#corruptionWith(replicas), nodeProblems: [...storeProblems, ...waiting, ...restoring] }
   }
 
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {

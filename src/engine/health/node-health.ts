@@ -7,7 +7,18 @@ import type { NodeId } from '../../base/ids.ts'
 import { repairs } from '../../cluster/commands.ts'
 import { segmentId } from '../../cluster/record-tables.ts'
 import type { Node } from '../../node/node.ts'
-import { array, bool, int16, int32, int64, message, nullableString, struct, uuid } from '../../wire/messages/schema.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableString,
+  struct,
+  tagged,
+  uuid,
+} from '../../wire/messages/schema.ts'
 import { type AskNode, peerApi, peerTable } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
@@ -24,6 +35,7 @@ export const nodeHealthApi = peerApi(
       corruptReplicas: array(struct({ topicId: uuid, index: int32, segment: segmentId, unreadable: int64 })),
       storeProblem: nullableString,
       isRestoring: bool,
+      waitsForStore: tagged(0, 0, bool, false),
     },
   }),
 )
@@ -34,6 +46,8 @@ export interface NodeHealth {
   readonly storeProblem: string | null
   /** The node started from a backup, and has not yet corrected what the metadata says of its replicas. */
   readonly isRestoring: boolean
+  /** Its producers of stored topics have waited long for the object store. */
+  readonly waitsForStore: boolean
 }
 
 /** Null for a node that did not respond. */

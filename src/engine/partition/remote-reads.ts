@@ -5,7 +5,7 @@
  * may have them has responded. While one has not, the result is KAFKA_STORAGE_ERROR, which readers retry.
  */
 import { emptyRope } from '../../base/rope.ts'
-import { type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
+import { isInJournal, type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import type { Node } from '../../node/node.ts'
 import { otherReplicas } from '../api/segment-place.ts'
@@ -39,7 +39,9 @@ export async function readRemote(
     misses.add(found)
   }
   const isGone = misses.has('corrupt') || isLost(segment, node.metadata)
-  if (misses.has('unavailable') || !isGone) return failed('KAFKA_STORAGE_ERROR')
+  // The journal has what a corrupt cache copy has lost, and its takeover makes that readable.
+  const isDue = isInJournal(segment)
+  if (misses.has('unavailable') || !isGone || isDue) return failed('KAFKA_STORAGE_ERROR')
   // The other nodes may have responded by newer metadata, in which the records have moved on.
   const isCurrent = otherReplicas(node, segment).length === 0 || ((await node.catchUp()) && segmentNow() === segment)
   return failed(isCurrent ? 'CORRUPT_MESSAGE' : 'KAFKA_STORAGE_ERROR')

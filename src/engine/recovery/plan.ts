@@ -4,6 +4,7 @@ import {
   archivedEnd,
   fenceQuorumOf,
   isReplica,
+  isStored,
   type Partition,
   type PartitionId,
   partitionKey,
@@ -58,7 +59,8 @@ export function segmentsInDoubt(
 /** Whether too few of the open segment's replicas are among these nodes to tell where it ends. */
 export function lacksFenceQuorum(partition: Partition, nodes: readonly Member[]): boolean {
   const open = unsealed(partition)
-  if (open === null) return false
+  // The takeover of its journal ends a stored segment.
+  if (open === null || isStored(open)) return false
   // With flush: relaxed a replica whose node crashed does not count, and a recovery that began may wait for ever.
   if (open.state === 'sealing' && partition.config.flush === 'relaxed') return true
   return nodes.filter(node => isReplica(open, node)).length < fenceQuorumOf(open)
@@ -101,7 +103,7 @@ export class Planner {
     const remnants: Remnant[] = []
     const losses: Loss[] = []
     for (const segment of partition.chain) {
-      if (segment.end === null ? !mustEnd : !isLost(segment, this.#context)) continue
+      if (segment.end === null ? !mustEnd || isStored(segment) : !isLost(segment, this.#context)) continue
       const remnant = this.#longestOf(segment)
       const from = Math.max(remnant.end, archivedEnd(segment))
       if (segment.end === null) {

@@ -51,8 +51,12 @@ const getsBytesMax = 32 << 20
 /** A store may damage a response. */
 const readsMax = 3
 
-export const pendingSegments = ({ journals }: Metadata, id: number): JournalSegment[] =>
-  journals.segmentsOf(id).filter(({ segment }) => isInJournal(segment))
+/** Not those of a topic that is being deleted: the writer may have let their records go. */
+export const pendingSegments = (metadata: Metadata, id: number): JournalSegment[] =>
+  metadata.journals
+    .segmentsOf(id)
+    .filter(({ partition }) => metadata.partition(partition) !== null)
+    .filter(({ segment }) => isInJournal(segment))
 
 export async function takeOverJournal(
   io: TakeoverIo,
