@@ -3,7 +3,14 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
-import { type ArchivedRange, archivedBytes, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
+import {
+  type ArchivedRange,
+  archivedBytes,
+  isArchived,
+  isStored,
+  type PartitionId,
+  type Segment,
+} from '../../chain/segment.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import { Unwanted } from '../../log/compaction/round.ts'
 import type { ProducerState } from '../../log/producers.ts'
@@ -42,13 +49,13 @@ export class StoreReads {
     const segment = this.#segment(id)
     if (archivedBytes(segment) !== segment.bytes) throw lacking(segment)
     for (const range of segment.archive) {
-      const part = archivedPart(this.#keyOf(range), await this.#again(id, () => this.#partOf(range)))
+      const part = archivedPart(this.#keyOf(range), await this.#again(range, () => this.#partOf(range)))
       if (part.hasHoles) throw lacking(segment)
       if (!part.timesSettled) this.#unsettled.add(id)
       for (const blocks of piecesOf(part.blocks)) {
         const from = blocks[0]!.position
         const length = blocks.at(-1)!.position + blocks.at(-1)!.length - from
-        yield await this.#again(id, async () => {
+        yield await this.#again(range, async () => {
           const bytes = flattenRope((await this.#get(part.key, { from, length })).bytes)
           const isSound = blocks.every(block =>
             isSoundBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
@@ -72,7 +79,7 @@ export class StoreReads {
     const archive = chain.slice(0, chain.indexOf(segment) + 1).flatMap(one => one.archive)
     const endedMs = endTimesOf(chain)
     const partsOf = async (range: ArchivedRange) => {
-      const part = await this.#again(id, () => this.#partOf(range))
+      const part = await this.#again(range, () => this.#partOf(range))
       return [await completePart(this.#store, this.#keyOf(range), part, endedMs.get(range.end) ?? null)]
     }
     const isComplete = isStored(segment) && segment.sealReason !== 'forced recovery'
@@ -82,7 +89,8 @@ export class StoreReads {
   #segment(id: SegmentId): Segment {
     const chain = this.#parts.node().metadata.partition(this.#id)?.chain
     const segment = chain?.find(one => one.id === id)
-    if (segment?.state !== 'sealed') throw new Unwanted()
+    // Its topic may have left the store meanwhile.
+    if (segment?.state !== 'sealed' || !isArchived(segment)) throw new Unwanted()
     return segment
   }
 
@@ -114,15 +122,17 @@ export class StoreReads {
     return answer
   }
 
-  async #again<T>(id: SegmentId, read: () => Promise<T>): Promise<T> {
+  async #again<T>({ object }: ArchivedRange, read: () => Promise<T>): Promise<T> {
     for (let reads = 1; ; reads++) {
       try {
         return await read()
       } catch (error) {
         if (!isOfObject(error)) throw error
         this.#tail = null
-        // The objects of a segment that was deleted or replaced go without notice.
-        this.#segment(id)
+        // An object that the record does not name any more may go at any time.
+        const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
+        const isNamed = chain.some(one => one.state === 'sealed' && one.archive.some(range => range.object === object))
+        if (!isNamed) throw new Unwanted()
         if (reads === readsMax) throw new TidelogError('CORRUPT', (error as Error).message, error)
       }
     }

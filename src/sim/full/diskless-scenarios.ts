@@ -2,9 +2,17 @@
 import type { Prng } from '../../base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import type { Journal } from '../../cluster/journals.ts'
+import type { Topic } from '../../cluster/metadata.ts'
 import { archiveSettings } from '../../config/tiering-settings.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
-import { isSeal, journalFolder, parseJournalKey } from '../../objects/keys.ts'
+import {
+  firstMendingNumber,
+  isSeal,
+  journalFolder,
+  parseJournalKey,
+  parsePartitionKey,
+  parsePartitionRef,
+} from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../fakes/disk.ts'
 import { FileSystem } from '../fakes/file-system.ts'
@@ -136,12 +144,20 @@ async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
   if (isWiped) await run.mustBeHealthy(nodeId)
 }
 
-async function switchFlush(run: NodesRun): Promise<void> {
+const switchFlush = (run: NodesRun, name = topicName) =>
+  configure(run, name, 'tidelog.flush', ({ replication }) => (replication.flush === 'store' ? 'sync' : 'store'))
+
+const switchTiering = (run: NodesRun) =>
+  configure(run, 'table', 'remote.storage.enable', ({ configs }) =>
+    String(configs.get('remote.storage.enable') !== 'true'),
+  )
+
+async function configure(run: NodesRun, name: string, config: string, valueFor: (topic: Topic) => string) {
   const engine = run.engines[0]
-  const topic = run.metadata?.topicNamed(topicName)
+  const topic = run.metadata?.topicNamed(name)
   if (engine === undefined || topic === undefined) return
-  const configs = new Map(topic.configs).set('tidelog.flush', topic.replication.flush === 'store' ? 'sync' : 'store')
-  run.count('changes of tidelog.flush')
+  const configs = new Map(topic.configs).set(config, valueFor(topic))
+  run.count(`changes of ${config}`)
   run.spawn(() =>
     engine.configureTopic(topic.id, topic.version, configs).catch(error => isUndecided(error) || Promise.reject(error)),
   )
@@ -190,6 +206,48 @@ export async function loseAllDisks(run: NodesRun): Promise<void> {
   await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
 }
 
+/** Segments end early, so that there are runs of small ones to merge. */
+function rollingTuning(prng: Prng): Partial<NodeTuning> {
+  const { archive = archiveSettings, ...rest } = storedTuning(prng)
+  return { ...rest, archive: { ...archive, rollMs: prng.pick([60, 200]) } }
+}
+
+/** Waits for a request about an object of compaction or the merger, and for a moment after it. Resolves to the node that made the object. */
+async function nextRewrite(run: NodesRun): Promise<number | null> {
+  let found: number | null = null
+  let left = run.prng.between(1, 4)
+  bucketOf(run).intercept = ({ key }) => {
+    const name = parsePartitionRef(parsePartitionKey(key)?.object ?? '')
+    if (name !== null && name.number >= firstMendingNumber && --left === 0) found = name.nodeId
+    return null
+  }
+  if (await run.until(() => found !== null, 4000)) run.count('rewrites disturbed')
+  bucketOf(run).intercept = null
+  await run.pass(run.prng.pick([0, 10, 100]) * run.prng.float())
+  return found
+}
+
+/** In the middle of a rewrite its node is killed or cut off, or the store goes away. */
+async function disturbRewrite(run: NodesRun): Promise<void> {
+  const nodeId = await nextRewrite(run)
+  if (nodeId === null) return
+  const fault = run.prng.pick(['kill', 'cut', 'outage'])
+  if (fault === 'kill') run.kill(nodeId)
+  else if (fault === 'cut') run.part([nodeId])
+  else bucketOf(run).trouble = 'STORE_BUSY'
+  await run.pass(run.prng.pick([500, 5000]) * run.prng.float())
+  bucketOf(run).heal()
+  run.heal()
+  run.start(nodeId)
+}
+
+async function wipeInRewrite(run: NodesRun): Promise<void> {
+  const nodeId = await nextRewrite(run)
+  if (nodeId !== null) await replaceDisk(run, nodeId)
+}
+
+const rewritten = { ...stored, tuning: rollingTuning, hasTable: true, hasTransactions: true }
+
 function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax = 6): NodesScenario['run'] {
   return async run => {
     // All nodes know the topics by now. Their creation is acknowledged only when the store has it.
@@ -232,5 +290,28 @@ export const disklessScenarios: readonly NodesScenario[] = [
     title: 'all disks are lost, and a restore has every acknowledged record and transaction',
     hasTransactions: true,
     run: troubles([loseAllDisks], 3),
+  },
+  {
+    ...rewritten,
+    name: 'nodes-stored-rewrites',
+    title:
+      'compaction and the merger rewrite stored segments, and are disturbed after any step; the compacted topic changes to replicated and back',
+    run: troubles([disturbRewrite, disturbRewrite, wipeInRewrite, badWeather, run => switchFlush(run, 'table')], 4),
+  },
+  {
+    ...rewritten,
+    name: 'nodes-stored-rewrites-wiped',
+    title: 'all disks are lost while compaction and the merger replace objects',
+    run: troubles([run => nextRewrite(run).then(() => loseAllDisks(run))], 3),
+  },
+  {
+    name: 'nodes-tiered-table',
+    title: 'tiered storage is turned on and off for a compacted topic, under faults of nodes and of the store',
+    ...{ storeShare: 1, isUnhurried: true, hasTable: true },
+    run: async run => {
+      await run.pass(1000 * run.prng.float())
+      await switchTiering(run)
+      await troubles([disturbRewrite, anyFault, badWeather, switchTiering], 5)(run)
+    },
   },
 ]

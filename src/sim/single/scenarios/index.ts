@@ -15,7 +15,7 @@ import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
 import { rot } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
-import { stored } from './stored.ts'
+import { stored, storedGroups } from './stored.ts'
 import { text } from './text.ts'
 import { transactions } from './transactions.ts'
 import { twoRestores } from './two-restores.ts'
@@ -41,4 +41,5 @@ export const scenarios: readonly Scenario[] = [
   oldNode,
   stored,
   storedCompaction,
+  storedGroups,
 ]

@@ -4,6 +4,7 @@ import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'
 import { tell } from './cycles.ts'
+import { groups } from './groups.ts'
 
 export const stored: Scenario = {
   name: 'stored',
@@ -34,5 +35,15 @@ export const stored: Scenario = {
           world.bucket.weather = { ...fairWeather, busy: 0.05, flipped: 0.05, oldList: 0.3, shortPage: 0.3 }
       },
     })
+  },
+}
+
+export const storedGroups: Scenario = {
+  ...stored,
+  name: 'stored-groups',
+  title: 'The log of committed offsets is a stored topic, and its rewrites keep it short.',
+  overrides: prng => {
+    const [ofStore, ofGroups] = [stored.overrides?.(prng), groups.overrides?.(prng)]
+    return { ...ofGroups, tuning: { ...ofStore?.tuning, ...ofGroups?.tuning } }
   },
 }
