@@ -11,7 +11,48 @@ const planted = (scenario: string, name: string, ...edits: Edit[]) => ({
   edits,
 })
 
+const ofVolumes = [
+  {
+    name: 'takes a folder without the id of its volume for an empty journal',
+    scenario: 'nodes-volumes',
+    edits: [
+      {
+        file: 'src/engine/diskless/diskless.ts',
+        find: 'this.#volume?.storeOf(store) ?? null',
+        replace: "this.#volume?.storeOf(store) ?? parts.storeFor('journal')",
+      },
+    ],
+  },
+  {
+    name: 'acknowledges before the volume has synced',
+    scenario: 'nodes-volumes',
+    edits: [
+      {
+        file: 'src/engine/diskless/journal-volume.ts',
+        find: 'life.within(() => store.put(...request))',
+        replace: "Promise.race([store.put(...request), life.sleep(1).then(() => 'stored' as const)])",
+      },
+    ],
+  },
+  {
+    name: 'leaves its journal on the volume at a graceful stop',
+    scenario: 'nodes-volumes',
+    edits: [{ file: 'src/engine/diskless/diskless.ts', find: 'this.#isLeaving = true', replace: '' }],
+  },
+  {
+    name: 'acknowledges in the new place of a journal before the move is stored',
+    scenario: 'stateless-volumes',
+    edits: [{ file: writer, find: 'await whenStored(this.#parts)', replace: '' }],
+  },
+  {
+    name: 'restores a partition without its journal on a volume',
+    scenario: 'stateless-volumes',
+    edits: [{ file: 'src/objects/taking-in.ts', find: 'return keptForTakeover(partition)', replace: 'void 0' }],
+  },
+].map(mutant => ({ ...mutant, seedsMax: 30 }))
+
 export const disklessMutants = [
+  ...ofVolumes,
   planted('frozen', 'takes a journal over without a seal', {
     file: 'src/objects/journal/sealing.ts',
     find: "(await store.put(keyOf(number), body, crc32c, true)) === 'stored'",
