@@ -10,8 +10,10 @@ credentials=web-identity or credentials=container. The check writes a few small 
 The exit code is 1 if the store cannot be used or does not delete, and 78 if it refuses the credentials.`
 
 const costHelp = `
-The estimate extrapolates this broker's requests since its start to one day; in a cluster, each broker makes its own.
-The cost of a topic is the storage for its records plus its requests. Network traffic is not included.`
+The estimate extrapolates the requests and the produced bytes of all brokers since their starts; with --http, of that broker alone.
+The cost of a topic is the storage for its records plus its requests. The journals of diskless topics count for the cluster itself.
+The second table has a month of 30 days, and the same load replicated over three zones. Neither includes machines or the traffic of clients.
+The default prices are the list prices of AWS in us-east-1. With --mb-per-second, the load is an assumed one, and no broker is needed.`
 
 const sweepHelp = `
 The broker deletes orphaned objects automatically. It stops if it finds so many that something else may be wrong.
@@ -23,7 +25,7 @@ export function define(program: Command): void {
     .addOption(outputOption())
     .addHelpText('after', checkHelp)
     .action(async (url, flags) => (await import('./check.ts')).checkStoreAt(url, flags))
-  verb(store, 'cost', 'Estimate the daily cost of the object store (tidelog only).')
+  verb(store, 'cost', 'Estimate the cost of the object store, beside that of replication (tidelog only).')
     .addOption(brokersOption())
     .addOption(outputOption())
     .addOption(httpOption())
@@ -32,6 +34,15 @@ export function define(program: Command): void {
       'dollars per 1000 PUT or LIST requests, per 1000 GET requests, and per GB-month (default: the broker’s tidelog.store.prices)',
       parsePrices,
     )
+    .option(
+      '--replication-prices <ZONES,DISK>',
+      'dollars per GB between two zones, and per GB-month of disk (default: 0.02,0.08)',
+      parseReplicationPrices,
+    )
+    .option('--mb-per-second <MB>', 'assume that so much is produced to diskless topics', parseAmount)
+    .option('--retention-hours <HOURS>', 'with --mb-per-second: how long records are kept (default: 168)', parseAmount)
+    .option('--nodes <N>', 'with --mb-per-second: the number of brokers (default: 3)', parseNodes)
+    .option('--json', 'the same as --output json')
     .addHelpText('after', costHelp)
     .action(async flags => (await import('./cost.ts')).showStoreCost(flags))
   verb(store, 'sweep', 'Resume a stopped sweep of orphaned objects (tidelog only).')
@@ -45,4 +56,19 @@ export function define(program: Command): void {
 function parsePrices(text: string): string {
   if (pricesPattern.test(text)) return text
   throw new InvalidArgumentError('It must be three numbers separated by commas.')
+}
+
+function parseReplicationPrices(text: string): string {
+  if (/^\d+(\.\d+)?,\d+(\.\d+)?$/.test(text)) return text
+  throw new InvalidArgumentError('It must be two numbers separated by a comma.')
+}
+
+function parseAmount(text: string): number {
+  if (/^\d{1,9}(\.\d+)?$/.test(text) && Number(text) > 0) return Number(text)
+  throw new InvalidArgumentError('It must be a number above 0.')
+}
+
+function parseNodes(text: string): number {
+  if (/^[1-9]\d{0,5}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a whole number from 1 on.')
 }

@@ -1,14 +1,33 @@
-/** `tidelog store cost`: the broker's counts of requests and its topics' bytes in the store, times what they cost. */
+/** `tidelog store cost`: the brokers' counts of requests and their topics' bytes in the store, times what they cost. */
 import { exitCodes } from '../../base/errors.ts'
 import { amazonsPrices, dollarsOfRoom, pricesOf } from '../../config/store-prices.ts'
 import type { StoreOperation } from '../../engine/tiering/store-meter.ts'
-import { brokerConfigAt } from '../client/broker-ask.ts'
+import { type Address, addressText } from '../../platform/sockets/address.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { brokerConfigAt, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
-import { findHttpDoor } from '../client/http-address.ts'
+import { findHttpDoor, type HttpDoor } from '../client/http-address.ts'
 import { askApi, askText, isObject, notOffered, refuseAnotherBroker, urlOf } from '../client/http-api.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, show, tableOf } from '../terminal/output.ts'
+import { say } from '../terminal/say.ts'
+import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from './monthly-cost.ts'
+
+interface CostFlags extends BrokerFlags, HttpFlags, OutputFlags {
+  readonly prices?: string
+  readonly replicationPrices?: string
+  readonly json?: boolean
+  readonly mbPerSecond?: number
+  readonly retentionHours?: number
+  readonly nodes?: number
+}
+
+/** What one broker has counted since its start. */
+interface Counts {
+  readonly text: string
+  readonly uptimeSeconds: number
+}
 
 interface Row {
   readonly what: string
@@ -19,11 +38,19 @@ interface Row {
 
 const daySeconds = 86_400
 
-export async function showStoreCost(
-  flags: BrokerFlags & HttpFlags & OutputFlags & { readonly prices?: string },
-): Promise<void> {
-  const door = await findHttpDoor(flags)
-  await refuseAnotherBroker(door, flags)
+export async function showStoreCost(flags: CostFlags): Promise<void> {
+  const { mbPerSecond, retentionHours, nodes, replicationPrices = amazonsReplicationPrices } = flags
+  const output = flags.json === true ? 'json' : flags.output
+  if (mbPerSecond === undefined) {
+    if ((retentionHours ?? nodes) === undefined) return showMeasured({ ...flags, output }, replicationPrices)
+    throw new CliError(exitCodes.usage, '--retention-hours and --nodes describe an assumed load; add --mb-per-second')
+  }
+  const load = imaginedLoad(mbPerSecond * 1e6, retentionHours ?? 168, nodes ?? 3)
+  const month = monthlyCost(load, pricesOf(flags.prices ?? amazonsPrices), replicationPrices)
+  await show(output, { data: { month }, names: () => [month.store.dollars.toFixed(2)], table: () => monthText(month) })
+}
+
+async function countsAt(door: HttpDoor): Promise<Counts> {
   const { status, text } = await askText(door.address, '/metrics')
   if (status !== 200) {
     throw new CliError(exitCodes.runtime, `${urlOf(door.address)} has no metrics: ${notOffered}`)
@@ -32,18 +59,61 @@ export async function showStoreCost(
     throw new CliError(exitCodes.runtime, 'this broker has no object store; start it with --store')
   const node = await askApi(door.address, '/api/v1/node')
   const { uptimeSeconds: told } = isObject(node) ? node : {}
-  const uptimeSeconds = typeof told === 'number' ? Math.max(told, 1) : 1
+  return { text, uptimeSeconds: typeof told === 'number' ? Math.max(told, 1) : 1 }
+}
+
+/** With `--http`, or where there is only one, of that broker alone. */
+async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missing: string[] }> {
+  const door = await findHttpDoor(flags)
+  await refuseAnotherBroker(door, flags)
+  const own = await countsAt(door)
+  const brokers = flags.http === undefined ? await brokersOf(flags) : []
+  if (brokers.length < 2) return { all: [own], missing: [] }
+  const ask = async (broker: string) => {
+    const theirs = await findHttpDoor({ brokers: broker })
+    return theirs.isCertain ? countsAt(theirs) : null
+  }
+  const names = brokers.map(addressText)
+  const told = await Promise.all(names.map(name => ask(name).catch(() => null)))
+  const all = told.filter(counts => counts !== null)
+  const missing = names.filter((_, i) => told[i] === null)
+  if (all.length > 0) return { all, missing }
+  return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
+}
+
+async function brokersOf({ brokers }: BrokerFlags): Promise<readonly Address[]> {
+  for (const address of parseBrokers(brokers)) {
+    const told = await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })).catch(() => null)
+    if (told !== null) return told.brokers
+  }
+  return []
+}
+
+async function showMeasured(flags: CostFlags, replicationPrices: string): Promise<void> {
+  const { all, missing } = await countsOfCluster(flags)
+  // Every node knows what the store has of all partitions.
+  const { text, uptimeSeconds } = all[0] as Counts
   const prices = pricesOf(flags.prices ?? (await pricesAt(flags)) ?? amazonsPrices)
-  const costOf = ({ labels, value }: Sample) => {
+  /** Of a counter, over all brokers. */
+  const perDayOf = (metric: string): Sample[] => {
+    const rates = all.flatMap(one =>
+      samples(one.text, metric).map(({ labels, value }) => ({
+        labels,
+        value: (value / one.uptimeSeconds) * daySeconds,
+      })),
+    )
+    const groups = Map.groupBy(rates, ({ labels }) => JSON.stringify([...labels]))
+    return [...groups.values()].map(group => ({ ...(group[0] as Sample), value: sumOf(group, 'value') }))
+  }
+  const costOf = ({ labels, value: perDay }: Sample) => {
     const operation = labels.get('op') ?? ''
-    const perDay = (value / uptimeSeconds) * daySeconds
     return { operation, perDay, dollarsPerDay: perDay * (prices.request[operation as StoreOperation] ?? 0) }
   }
-  const requests = samples(text, 'tidelog_store_requests_total').map(sample => {
+  const requests = perDayOf('tidelog_store_requests_total').map(sample => {
     const { operation, perDay, dollarsPerDay } = costOf(sample)
     return { operation, purpose: sample.labels.get('why') ?? '', perDay, dollarsPerDay }
   })
-  const ofTopics = samples(text, 'tidelog_topic_store_requests_total').map(sample => {
+  const ofTopics = perDayOf('tidelog_topic_store_requests_total').map(sample => {
     return { topic: sample.labels.get('topic') ?? '', ...costOf(sample) }
   })
   const topics = samples(text, 'tidelog_topic_archived_bytes').map(({ labels, value: bytes }) => {
@@ -69,11 +139,61 @@ export async function showStoreCost(
     { what: 'the cluster itself', room: '', requests: others.requestsPerDay, dollars: others.dollarsPerDay },
     { what: 'all', room: '', requests: sumOf(requests, 'perDay'), dollars: dollarsPerDay },
   ]
+  const perSecond = (operation: string) =>
+    sumOf(
+      requests.filter(one => one.operation === operation),
+      'perDay',
+    ) / daySeconds
+  const load = {
+    producedBytesPerSecond: sumOf(perDayOf('tidelog_topic_produced_bytes_total'), 'value') / daySeconds,
+    storedBytes: sumOf(topics, 'bytes'),
+    requestsPerSecond: { put: perSecond('put'), get: perSecond('get'), list: perSecond('list') },
+  }
+  const month = monthlyCost(load, prices, replicationPrices)
+  if (missing.length > 0)
+    say(`these brokers are not counted, as their HTTP ports do not respond: ${missing.join(', ')}`)
   await show(flags.output, {
-    data: { uptimeSeconds, requests, topics, others, dollarsPerDay },
+    data: { uptimeSeconds, brokers: all.length, missing, requests, topics, others, dollarsPerDay, month },
     names: () => [dollarsPerDay.toFixed(4)],
-    table: () => tableOf(columns, rows),
+    table: () => `${tableOf(columns, rows).trimEnd()}\n\n${monthText(month)}`,
   })
+}
+
+function monthText({ producedBytesPerSecond, prices, store, replicated }: MonthlyCost): string {
+  const whole = (count: number) => Math.round(count).toLocaleString('en-US')
+  const gigabytes = (bytes: number) => `${(bytes / 1e9).toLocaleString('en-US', { maximumFractionDigits: 1 })} GB`
+  const per = (price: number, unit: string) => `${Number(price.toPrecision(10))} per ${unit}`
+  type Line = readonly [what: string, amount: string, price: string, cost: { readonly dollars: number }]
+  const lines: Line[] = [
+    ['PUT requests', whole(store.put.count), per(prices.thousandPuts, '1000'), store.put],
+    ['LIST requests', whole(store.list.count), per(prices.thousandPuts, '1000'), store.list],
+    ['GET requests', whole(store.get.count), per(prices.thousandGets, '1000'), store.get],
+    ['storage', gigabytes(store.storage.bytes), per(prices.gigabyteMonth, 'GB'), store.storage],
+    ['total in the object store', '', '', store],
+    [
+      'traffic between zones',
+      gigabytes(replicated.traffic.bytes),
+      per(prices.gigabyteBetweenZones, 'GB'),
+      replicated.traffic,
+    ],
+    [
+      'disks for three replicas',
+      gigabytes(replicated.disks.bytes),
+      per(prices.diskGigabyteMonth, 'GB'),
+      replicated.disks,
+    ],
+    ['total if replicated over three zones', '', '', replicated],
+  ]
+  const title = `a month at ${Number((producedBytesPerSecond / 1e6).toFixed(3))} MB/s`
+  return tableOf(
+    [
+      { title, of: ([what]: Line) => what },
+      { title: 'amount', of: ([, amount]: Line) => amount, right: true },
+      { title: 'price', of: ([, , price]: Line) => price, right: true },
+      { title: 'dollars', of: ([, , , { dollars }]: Line) => dollars.toFixed(2), right: true },
+    ],
+    lines,
+  )
 }
 
 /** As the broker is set up; null where none answers at its Kafka port, or it has no such setting. */
