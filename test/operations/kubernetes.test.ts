@@ -1,42 +1,17 @@
 /** The manifest in `deploy/kubernetes`, set up by the commands in its first lines and run as processes in a private network. */
 import assert from 'node:assert/strict'
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { delimiter, dirname, join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { builtPackage } from '../support/built-package.ts'
-import { mustRun } from '../support/commands.ts'
-import { manifestFile, readManifest } from '../support/manifest.ts'
-import { program } from '../support/tidelog.ts'
+import { readManifest } from '../support/manifest.ts'
 import { skipWithout } from '../support/tools.ts'
 import { Agent } from './deploy/agent.ts'
+import { followInstructions } from './deploy/instructions.ts'
 import { Kubernetes } from './deploy/kubernetes.ts'
 import { Network, withoutPrivateNetworks } from './deploy/network.ts'
 import { installed, mustRunOn, readOnly } from './deploy/sandbox.ts'
 import { commandsOf } from './page.ts'
-
-/** Types the manifest's commands. `kubectl` only prints its arguments, and these say what it would have made. */
-async function followInstructions(network: Network) {
-  const cwd = network.folder('operator')
-  const env = { PATH: `${dirname(program)}${delimiter}${process.env['PATH']}` }
-  const secrets = new Map<string, string>()
-  const namespaces = new Set<string>()
-  for (const { command } of commandsOf(manifestFile)) {
-    const printed = await mustRun({ cwd, env }, 'sh', '-c', `kubectl() { printf '%s ' "$@"; }; ${command}`)
-    const secret = /create secret generic (\S+)/.exec(printed)?.[1]
-    if (secret !== undefined || /\bapply /.test(printed)) namespaces.add(/-n (\S+)/.exec(printed)?.[1] ?? 'default')
-    if (secret === undefined) continue
-    const folder = network.folder('secret')
-    secrets.set(secret, folder)
-    for (const [, source, key = '', value = ''] of printed.matchAll(/--from-(literal|file)=([^=]+)=(\S+)/g)) {
-      if (source === 'file') copyFileSync(join(cwd, value), join(folder, key))
-      else writeFileSync(join(folder, key), value)
-    }
-  }
-  const [namespace = '', ...others] = namespaces
-  assert.deepEqual(others, [], 'the secret and the pods are in one namespace')
-  const read = (key: string) => readFileSync(join(secrets.get('tidelog') ?? '', key), 'utf8')
-  return { namespace, secrets, ca: read('authority.pem'), firstUser: read('first-user') }
-}
 
 async function deploy(cleanups: AsyncDisposableStack) {
   const packageDir = cleanups.use(await builtPackage()).path

@@ -37,14 +37,18 @@ interface StatefulSet extends Named {
     readonly serviceName: string
     readonly replicas: number
     readonly podManagementPolicy?: string
-    readonly volumeClaimTemplates: readonly Named[]
+    readonly volumeClaimTemplates?: readonly Named[]
     readonly template: {
       readonly metadata: { readonly labels: Texts }
       readonly spec: {
         readonly terminationGracePeriodSeconds?: number
         readonly securityContext: { readonly runAsUser: number }
         readonly containers: readonly Container[]
-        readonly volumes: readonly { readonly name: string; readonly secret: { readonly secretName: string } }[]
+        readonly volumes: readonly {
+          readonly name: string
+          readonly secret?: { readonly secretName: string }
+          readonly emptyDir?: object
+        }[]
       }
     }
   }
@@ -59,8 +63,8 @@ export interface Manifest {
   readonly services: readonly Service[]
 }
 
-export function readManifest(): Manifest {
-  const objects = parseAllDocuments(readFileSync(join(root, manifestFile), 'utf8')).map(document => document.toJS())
+export function readManifest(file = manifestFile): Manifest {
+  const objects = parseAllDocuments(readFileSync(join(root, file), 'utf8')).map(document => document.toJS())
   return {
     statefulSet: objects.find(({ kind }) => kind === 'StatefulSet'),
     services: objects.filter(({ kind }) => kind === 'Service'),

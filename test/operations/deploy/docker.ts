@@ -1,6 +1,6 @@
 /** `docker compose up` and `docker run`, as far as our files use them. A key that is not simulated here fails the test. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
 import { imageArguments, imageEntrypoint, imageHealthcheck, imageVolume } from '../../support/dockerfile.ts'
@@ -49,6 +49,8 @@ export class Docker {
   readonly agent: Agent
   readonly #network: Network
   readonly #containers: Container[] = []
+  /** The folders of volumes that the image declares and the file does not name. */
+  readonly #anonymous: string[] = []
   readonly #running = new Map<Container, Sandbox>()
 
   private constructor(network: Network) {
@@ -66,6 +68,7 @@ export class Docker {
         const [volume = '', path = ''] = entry.split(':')
         const folder = volumes.get(volume) ?? network.folder(volume)
         volumes.set(volume, folder)
+        if (service.volumes === undefined) docker.#anonymous.push(folder)
         return writable(folder, path)
       })
       const env = Object.fromEntries(Object.entries(service.environment ?? {}).map(([key, text]) => [key, `${text}`]))
@@ -97,6 +100,15 @@ export class Docker {
   /** All at once, as Compose does. */
   async stop(): Promise<void> {
     await Promise.all([...this.#running].map(([{ graceMs }, sandbox]) => sandbox.stop(graceMs)))
+  }
+
+  /** Kills all containers, and removes them as `docker compose rm --volumes` does. */
+  async remove(): Promise<void> {
+    await Promise.all([...this.#running.values()].map(sandbox => sandbox.kill()))
+    for (const folder of this.#anonymous) {
+      rmSync(folder, { recursive: true, maxRetries: 10 })
+      mkdirSync(folder)
+    }
   }
 
   async #create(name: string, service: ComposeService, confinement: Confinement): Promise<void> {

@@ -89,6 +89,15 @@ export class Kubernetes {
     for (const ordinal of added) await this.#awaitReady(ordinal)
   }
 
+  /** The machines of all pods fail at once, and new pods take their places. */
+  async loseAllPods(): Promise<void> {
+    const lost = [...this.#pods]
+    await Promise.all(lost.map(([, { host }]) => this.#options.network.removeHost(host)))
+    this.#pods.clear()
+    for (const [ordinal] of lost) await this.#create(ordinal)
+    for (const [ordinal] of lost) await this.#awaitReady(ordinal)
+  }
+
   /** `kubectl delete pvc`. */
   deleteClaim(name: string): void {
     assert.ok(this.#volumeClaims.delete(name), `there is no claim ${name}`)
@@ -124,14 +133,16 @@ export class Kubernetes {
 
   #mount(volume: string, pod: string, path: string): string[] {
     const { network, manifest, secrets } = this.#options
-    const { volumeClaimTemplates, template } = manifest.statefulSet.spec
+    const { volumeClaimTemplates = [], template } = manifest.statefulSet.spec
     if (volumeClaimTemplates.some(({ metadata }) => metadata.name === volume)) {
       const claim = `${volume}-${pod}`
       const folder = this.#volumeClaims.get(claim) ?? network.folder(claim)
       this.#volumeClaims.set(claim, folder)
       return writable(folder, path)
     }
-    const secretName = template.spec.volumes.find(({ name }) => name === volume)?.secret.secretName ?? ''
+    const { secret, emptyDir } = template.spec.volumes.find(({ name }) => name === volume) ?? {}
+    if (emptyDir !== undefined) return writable(network.folder(`${volume}-${pod}`), path)
+    const secretName = secret?.secretName ?? ''
     return readOnly(secrets.get(secretName) ?? assert.fail(`the volume ${volume} has no secret`), path)
   }
 

@@ -1,0 +1,65 @@
+# Three stateless nodes and an S3 server as their store, reached from this machine only:
+#
+#     docker compose -f deploy/compose-stateless.yaml up
+#
+# Clients on this machine connect to localhost:9092, 9093 or 9094. Other services in this file connect to tidelog-1:19092.
+# Only the store has a volume. Remove the nodes with their disks, start new ones, and every record is still there:
+#
+#     docker compose -f deploy/compose-stateless.yaml rm --stop --force --volumes tidelog-1 tidelog-2 tidelog-3
+#     docker compose -f deploy/compose-stateless.yaml up
+x-node: &node
+  image: tidelog
+  # The image is in no registry: tidelog-1 builds it.
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  # Time to hand partitions over to the other nodes.
+  stop_grace_period: 60s
+x-settings: &settings
+  TIDELOG_STATELESS: "true"
+  TIDELOG_STORE: s3://tidelog?endpoint=http://store:7070
+  # The store's port is not published, so these keys open nothing outside this file.
+  AWS_ACCESS_KEY_ID: &access tidelog
+  AWS_SECRET_ACCESS_KEY: &secret only-for-this-example
+  TIDELOG_INSECURE_LISTEN: "true"
+  TIDELOG_PEERS: 1@tidelog-1:29093,2@tidelog-2:29093,3@tidelog-3:29093
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT
+services:
+  store:
+    image: versity/versitygw:v1.8.0
+    # Each folder in /data is a bucket.
+    command: ["--port", ":7070", "--keep-alive", "--quiet", "posix", "/data"]
+    environment:
+      ROOT_ACCESS_KEY: *access
+      ROOT_SECRET_KEY: *secret
+    volumes: ["store:/data/tidelog"]
+  tidelog-1:
+    <<: *node
+    # Only here, because parallel builds of one tag fail with "already exists".
+    build: ..
+    pull_policy: build
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080"]
+    environment:
+      <<: *settings
+      TIDELOG_NODE_ID: 1
+      KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092
+  tidelog-2:
+    <<: *node
+    ports: ["127.0.0.1:9093:9093"]
+    environment:
+      <<: *settings
+      TIDELOG_NODE_ID: 2
+      KAFKA_LISTENERS: OUTSIDE://:9093,INSIDE://:19092
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092
+  tidelog-3:
+    <<: *node
+    ports: ["127.0.0.1:9094:9094"]
+    environment:
+      <<: *settings
+      TIDELOG_NODE_ID: 3
+      KAFKA_LISTENERS: OUTSIDE://:9094,INSIDE://:19092
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9094,INSIDE://tidelog-3:19092
+volumes:
+  store:

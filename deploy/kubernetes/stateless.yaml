@@ -1,0 +1,190 @@
+# Three stateless nodes without persistent volumes: everything is in an S3 bucket, and any or all pods may be lost (docs/diskless.md). It is an
+# alternative to tidelog.yaml, for Kubernetes 1.28 or later. Name your image at `image:` and your bucket at TIDELOG_STORE below. The file
+# `credentials` has the bucket's keys, in the format of ~/.aws/credentials.
+#
+#     tidelog certs node tidelog tidelog.streaming tidelog.streaming.svc tidelog.streaming.svc.cluster.local \
+#       tidelog-0.tidelog-nodes tidelog-0.tidelog-nodes.streaming.svc.cluster.local \
+#       tidelog-1.tidelog-nodes tidelog-1.tidelog-nodes.streaming.svc.cluster.local \
+#       tidelog-2.tidelog-nodes tidelog-2.tidelog-nodes.streaming.svc.cluster.local \
+#       $(seq -f tidelog-%g.tidelog-nodes.streaming.svc.cluster.local 3 11)
+#     kubectl create namespace streaming
+#     kubectl -n streaming create secret generic tidelog --from-literal=cluster-secret=$(openssl rand -hex 32) \
+#       --from-literal=first-user=admin:$(openssl rand -hex 16) --from-file=credentials=credentials \
+#       --from-file=authority.pem=certs/authority.pem --from-file=node.pem=certs/tidelog.pem --from-file=node.key=certs/tidelog.key
+#     kubectl -n streaming apply -f deploy/kubernetes/stateless.yaml
+#
+# Clients connect to tidelog.streaming.svc.cluster.local:9092 with security.protocol=SASL_SSL, and trust certs/authority.pem. The
+# password of admin is in the secret, under first-user.
+#
+# The certificate names twelve pods. The first three found the cluster, and further ones join it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tidelog
+  labels: { app: tidelog }
+spec:
+  selector: { app: tidelog }
+  ports:
+    - { name: kafka, port: 9092 }
+    - { name: http, port: 8080 }
+---
+# Gives each pod a DNS name. Nodes must find each other before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tidelog-nodes
+  labels: { app: tidelog }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: tidelog }
+  ports:
+    - { name: kafka, port: 9092 }
+    - { name: peers, port: 9093 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: tidelog
+  labels: { app: tidelog }
+spec:
+  serviceName: tidelog-nodes
+  # At least the three pods of TIDELOG_PEERS. Drain a node before you lower this.
+  replicas: 3
+  # The first start needs all nodes at once, so the pods start in parallel.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: tidelog }
+  template:
+    metadata:
+      labels: { app: tidelog }
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "8080"
+        prometheus.io/scheme: https
+    spec:
+      # On SIGTERM the node hands its partitions to the others, so it needs no preStop hook.
+      terminationGracePeriodSeconds: 60
+      # The variables for the service tidelog would look like settings (TIDELOG_PORT).
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app: tidelog }
+      containers:
+        - name: tidelog
+          image: tidelog
+          env:
+            - name: TIDELOG_STATELESS
+              value: "true"
+            # With IAM roles for service accounts, write credentials=web-identity and leave out the file.
+            - name: TIDELOG_STORE
+              value: s3://YOUR-BUCKET/tidelog?region=eu-west-1&credentials=file
+            - name: AWS_SHARED_CREDENTIALS_FILE
+              value: /etc/tidelog/secrets/credentials
+            # The pod's number.
+            - name: TIDELOG_NODE_ID
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # If your cluster has another domain than cluster.local, change it here and in the certificate.
+            - name: SERVICE_DOMAIN
+              value: $(POD_NAMESPACE).svc.cluster.local
+            - name: TIDELOG_PEERS
+              value: 0@tidelog-0.tidelog-nodes:9093,1@tidelog-1.tidelog-nodes:9093,2@tidelog-2.tidelog-nodes:9093
+            # For the pods that TIDELOG_PEERS does not name.
+            - name: TIDELOG_JOIN
+              value: tidelog-0.tidelog-nodes:9093,tidelog-1.tidelog-nodes:9093,tidelog-2.tidelog-nodes:9093
+            # The full name, because the short one resolves only in this namespace.
+            - name: TIDELOG_ADVERTISE
+              value: $(POD_NAME).tidelog-nodes.$(SERVICE_DOMAIN):9092
+            - name: TIDELOG_CLUSTER_SECRET_FILE
+              value: /etc/tidelog/secrets/cluster-secret
+            - name: TIDELOG_FIRST_USER_FILE
+              value: /etc/tidelog/secrets/first-user
+            - name: TIDELOG_TLS_CERT
+              value: /etc/tidelog/secrets/node.pem
+            - name: TIDELOG_TLS_KEY
+              value: /etc/tidelog/secrets/node.key
+            - name: TIDELOG_TLS_CA
+              value: /etc/tidelog/secrets/authority.pem
+            - name: TIDELOG_HTTP_NAMES
+              value: tidelog,tidelog.$(POD_NAMESPACE),tidelog.$(POD_NAMESPACE).svc,tidelog.$(SERVICE_DOMAIN)
+          ports:
+            - { name: kafka, containerPort: 9092 }
+            - { name: peers, containerPort: 9093 }
+            - { name: http, containerPort: 8080 }
+          # A node that starts waits for the other nodes and for the bucket.
+          startupProbe:
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
+            periodSeconds: 5
+            failureThreshold: 17280
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
+            periodSeconds: 5
+          # This probe also succeeds during recovery.
+          livenessProbe:
+            httpGet: { path: /livez, port: http, scheme: HTTPS }
+            initialDelaySeconds: 30
+            periodSeconds: 10
+            failureThreshold: 6
+          resources:
+            requests: { cpu: 500m, memory: 1Gi, ephemeral-storage: 10Gi }
+            # Cache sizes follow this limit.
+            limits: { memory: 1Gi }
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/tidelog }
+            - { name: secrets, mountPath: /etc/tidelog/secrets, readOnly: true }
+      volumes:
+        # A cache, which goes with the pod.
+        - name: data
+          emptyDir: {}
+        - name: secrets
+          secret: { secretName: tidelog }
+---
+# With one node away at a time, clients do not have to wait for a restart from the bucket.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: tidelog
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: tidelog }
+---
+# Only the nodes reach each other's peer port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: tidelog
+spec:
+  podSelector:
+    matchLabels: { app: tidelog }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: { app: tidelog }
+    - ports:
+        - { port: 9092 }
+        - { port: 8080 }
