@@ -57,6 +57,11 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'One machine with many cores': 'test/clients/shards.test.ts',
   'Try tiered storage and restore a lost disk': 'test/clients/object-storage.test.ts',
   'Use S3': 'test/clients/cli-store.test.ts',
+  'Try it without a cloud': 'test/operations/diskless.test.ts',
+  'Move to S3': 'test/operations/diskless.test.ts',
+  'Acknowledge in milliseconds with a volume': 'test/operations/diskless.test.ts',
+  'What a month costs': 'test/operations/diskless.test.ts',
+  'Run it on several machines': 'test/clients/stateless.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
 }
 
