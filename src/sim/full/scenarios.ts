@@ -10,6 +10,7 @@ import { operatorScenarios } from './operator-scenarios.ts'
 import { rackScenarios } from './rack-scenarios.ts'
 import type { NodesRun, NodesScenario } from './run.ts'
 import { statelessScenarios } from './stateless-scenarios.ts'
+import { volumeScenarios } from './volume-scenarios.ts'
 import { zoneScenarios } from './zone-scenarios.ts'
 
 /** Until a node counts as gone, and others have its part. */
@@ -86,6 +87,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...lossScenarios,
   ...statelessScenarios,
   ...disklessScenarios,
+  ...volumeScenarios,
   ...balanceScenarios,
   ...joinScenarios,
   ...rackScenarios,
