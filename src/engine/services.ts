@@ -20,6 +20,7 @@ import { outdatedNodes } from './api/propose-at-level.ts'
 import type { OtherCopies } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
 import { Diskless } from './diskless/diskless.ts'
+import { StoreCheck } from './diskless/store-check.ts'
 import { ClusterHealth, type ClusterHealthParts } from './health/cluster-health.ts'
 import { Integrity } from './integrity/integrity.ts'
 import type { OpenTopics } from './open-topics.ts'
@@ -132,8 +133,9 @@ export class Services {
 
 function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegments: () => SegmentId[]): Diskless {
   const { parts, copies, reader } = archive
+  const storeCheck = new StoreCheck(parts, () => copies.isOpen)
   const opened = new Diskless(
-    { ...parts, volume: io.volume ?? null, corruptSegments, fail },
+    { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
   archive.otherWarning = () => opened.warning

@@ -210,6 +210,7 @@ export class JournalWriter {
   }
 
   async #put(object: SentObject, place: JournalPlace): Promise<void> {
+    if (!this.#parts.storeCheck.isPassed) await this.#parts.storeCheck.whenPassed(() => !this.#isStopped)
     const { store } = place
     const { clusterId, life } = this.#parts
     const key = journalObjectKey(clusterId, this.id, object.number)

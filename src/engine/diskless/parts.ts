@@ -2,12 +2,14 @@
 import type { SegmentId } from '../../base/ids.ts'
 import type { Volume } from '../../io/volume.ts'
 import type { ArchiveParts } from '../tiering/parts.ts'
+import type { StoreCheck } from './store-check.ts'
 
 export interface DisklessParts extends ArchiveParts {
   /** Null without `--journal-store`. */
   readonly volume: Volume | null
   /** Those of which this node has a corrupt copy. */
   readonly corruptSegments: () => readonly SegmentId[]
+  readonly storeCheck: StoreCheck
   /** An invariant is broken; the process must stop. */
   readonly fail: (error: unknown) => void
 }

@@ -131,6 +131,7 @@ export class Takeovers {
 
   async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
     const { clusterId, storeFor, nextName, node, clock, logs, report } = this.#parts
+    await this.#parts.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
     const pending = pendingSegments(node().metadata, journal.id)
     if (pending.length === 0) return
     // Readers and retrying producers are shown what is taken in, so a restore must find these segments too.

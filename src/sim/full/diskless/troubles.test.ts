@@ -1,0 +1,189 @@
+/** Stored topics where they meet deletions, corruption, backups and operators. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { NodeId } from '../../../base/ids.ts'
+import { whyNotState } from '../../../cluster/departures.ts'
+import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
+import { lacksFenceQuorum } from '../../../engine/recovery/plan.ts'
+import { journalObjectKey } from '../../../objects/keys.ts'
+import { SimulatedBucket } from '../../fakes/object-store.ts'
+import { takeBackup } from '../restore.ts'
+import { Ground } from './ground.ts'
+import { appendAll, batchAt, createAt, engineOf, journalOf, openSegment, restore, setFlush, valuesOf } from './steps.ts'
+
+/** Sealed segments stay in their journal. */
+function holdUploads({ bucket }: Ground): void {
+  const { intercept } = bucket
+  bucket.intercept = request =>
+    request.kind === 'put' && request.key.includes('/p/')
+      ? { until: new Promise(() => {}), isAfter: false }
+      : (intercept?.(request) ?? null)
+}
+
+async function problemsAt(ground: Ground, nodeId: number): Promise<string[]> {
+  const engine = engineOf(ground, nodeId)
+  const topics = () => [engine.topicByName('stored')].filter(topic => topic !== undefined)
+  const { problems } = await ground.finish(viewCurrentCluster(engine, topics, 10))
+  return problems.map(({ code }) => code)
+}
+
+test('a topic that is being deleted does not hold up the restore of the others in its journal', async () => {
+  using ground = await Ground.start({ sharedMs: 0, taskIntervalMs: 100 })
+  const { run } = ground
+  await createAt(ground, 'deleted', 1 as NodeId)
+  await createAt(ground, 'kept', 1 as NodeId)
+  await appendAll(ground, 'deleted', 'ab')
+  await run.pass(1000)
+  await appendAll(ground, 'kept', 'ab')
+  await run.pass(1000)
+  const engine = engineOf(ground, 1)
+  holdUploads(ground)
+  engine.node.partitions.roll(ground.partition('deleted') as never, 'age')
+  await run.pass(500)
+  const id = engine.topicByName('deleted')?.id as never
+  const [oldest] = journalOf(ground).shared
+  void engine.deleteTopic(id)
+  assert.ok(await run.until(() => !journalOf(ground).shared.includes(oldest as string), 1500))
+  await ground.finish(engine.node.stored.wait(run.metadata?.applied ?? 0, 1000))
+  assert.equal(run.metadata?.topics.get(id)?.isDeleting, true)
+  assert.deepEqual((await restore(ground)).topics, [{ name: 'kept', restored: 2, missing: 0 }])
+})
+
+test('a corrupt cache copy is no loss: readers retry, and get the records from the journal', async () => {
+  using ground = await Ground.start({ sharedMs: 0 }, 1 << 20)
+  const { run } = ground
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'ab')
+  for (let i = 0; i < 12; i++) await ground.finish(ground.append('stored', 0, Buffer.alloc(150_000)))
+  await run.pass(4000)
+  const { nodeId } = journalOf(ground)
+  const machine = run.machine(nodeId)
+  const path = machine.files.walk('cache').find(name => name.endsWith('.log')) as string
+  machine.mayReportDamage = true
+  machine.files.flip(path, machine.files.peek(path).indexOf('<a>'), 1)
+  assert.equal((await batchAt(ground, 'stored', 0))?.error, 'KAFKA_STORAGE_ERROR')
+  await run.pass(6000)
+  await appendAll(ground, 'stored', 'c')
+  assert.equal(await valuesOf(ground, 'stored'), `ab${'?'.repeat(12)}c`)
+})
+
+test('a cluster is not healthy while records wait for the object store or for a takeover', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'ab')
+  const { id, nodeId } = journalOf(ground)
+  const other = (nodeId % 3) + 1
+  assert.deepEqual(await problemsAt(ground, other), [])
+  bucket.trouble = 'STORE_BUSY'
+  const waiting = ground.append('stored', 0, '<c>')
+  await run.pass(12_000)
+  assert.deepEqual(await problemsAt(ground, other), ['STORE_UNAVAILABLE'])
+  bucket.heal()
+  await ground.finish(waiting)
+  assert.deepEqual(await problemsAt(ground, other), [])
+
+  // The partition has moved on, and its sealed segment is only in a journal that cannot be taken over.
+  holdUploads(ground)
+  engineOf(ground, nodeId).node.partitions.roll(ground.partition('stored') as never, 'rotation')
+  await run.until(() => openSegment(ground, 'stored')?.writer !== nodeId, 2000)
+  await appendAll(ground, 'stored', 'd')
+  bucket.lose(journalObjectKey(run.clusterId, id, 0))
+  run.kill(nodeId)
+  run.start(nodeId)
+  await run.pass(8000)
+  assert.deepEqual(await problemsAt(ground, other), ['RECORDS_OFFLINE'])
+  bucket.giveBack()
+  await run.pass(4000)
+  assert.deepEqual(await problemsAt(ground, other), [])
+  assert.equal(await valuesOf(ground, 'stored'), 'abcd')
+})
+
+test('with --accept-data-loss a takeover ends the partition before the missing object, and it takes records again', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'abcd')
+  const { id, nodeId } = journalOf(ground)
+  const epoch = openSegment(ground, 'stored')?.leaderEpoch ?? 0
+  bucket.lose(journalObjectKey(run.clusterId, id, 2))
+  run.kill(nodeId)
+  await run.pass(8000)
+  assert.equal(ground.partition('stored'), undefined)
+  run.machine(nodeId).acceptsDataLoss = true
+  run.start(nodeId)
+  await appendAll(ground, 'stored', 'e')
+  assert.equal(await valuesOf(ground, 'stored'), 'abe')
+  assert.ok((openSegment(ground, 'stored')?.leaderEpoch ?? 0) > epoch)
+})
+
+test('nodes that start from old backups write no shared object, which could replace one of the newer history', async () => {
+  using ground = await Ground.start({ taskIntervalMs: 200 })
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'ab')
+  const backups = await ground.finish(Promise.all(run.engines.map(({ backups }) => takeBackup(backups))))
+  await appendAll(ground, 'stored', 'c')
+  await ground.createStored('later', 1)
+  for (const nodeId of run.nodeIds) run.kill(nodeId)
+  run.forgetMetadata()
+  for (const [i, backup] of backups.entries()) await run.machine(i + 1).restore(backup as Map<string, Buffer>)
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+  await run.pass(20_000)
+  assert.equal(ground.partition('stored'), undefined)
+  assert.ok(run.engines.some(({ archive }) => archive?.problem != null))
+  assert.deepEqual(
+    [...bucket.objects.keys()].filter(key => key.includes('/b/')),
+    [],
+  )
+  await (await restore(ground)).start()
+  await appendAll(ground, 'stored', 'd')
+  assert.equal(await valuesOf(ground, 'stored'), 'abcd')
+})
+
+test('the replication factor of a stored topic keeps no node from draining, and a recovery gives up none of it', async () => {
+  using ground = await Ground.start()
+  const { run } = ground
+  const drain = () => {
+    const change = { do: 'setNodeState', nodeId: 3 as NodeId, state: 'draining', acceptsDataLoss: false } as const
+    return whyNotState(run.metadata as never, { ...change, nowMs: 0 })?.message
+  }
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'a')
+  const [partition] = run.metadata?.topicNamed('stored')?.partitions ?? []
+  assert.equal(partition?.config.replicas, 3)
+  assert.equal(lacksFenceQuorum(partition, []), false)
+  assert.equal(drain(), undefined)
+  // Its segments from before need three nodes.
+  await run.createTopic('changed', 1, {})
+  await appendAll(ground, 'changed', 'a')
+  await setFlush(ground, 'changed', 'store')
+  assert.match(drain() ?? '', /replicas of changed;/)
+})
+
+test('a node with another store acknowledges nothing, and takes over no journal', async () => {
+  using ground = await Ground.start()
+  const { run, bucket } = ground
+  await createAt(ground, 'stored', 2 as NodeId)
+  await appendAll(ground, 'stored', 'ab')
+  await run.stop(3)
+  const clock = run.scheduler.clock(() => true)
+  const wrong = new SimulatedBucket(clock, run.prng.fork())
+  const connect = bucket.connect.bind(bucket)
+  bucket.connect = wrong.connect.bind(wrong)
+  run.start(3)
+  bucket.connect = connect
+  await run.pass(5000)
+  await createAt(ground, 'misled', 3 as NodeId)
+  await run.pass(1000)
+  assert.equal(ground.partition('misled')?.leader, 3)
+  assert.equal(await run.complete(ground.appendOnce('misled', 0, '<a>'), 5000), null)
+  // Node 3 is the first in turn.
+  run.kill(2)
+  await run.pass(12_000)
+  assert.deepEqual([...wrong.objects.keys()], [])
+  run.kill(3)
+  run.start(3)
+  await appendAll(ground, 'stored', 'c')
+  assert.equal(await valuesOf(ground, 'stored'), 'abc')
+})
