@@ -43,7 +43,7 @@ function helpOf(command: Command): string {
 }
 
 /** The block of a command's help: it is told by its first line. */
-const blockOf = (words: string) => new RegExp(`\`\`\`text\nUsage: ${words}(?=[ |\n])[^\`]*\`\`\``)
+const blockOf = (words: string) => new RegExp(`\`\`\`text\nUsage: ${words}(?=[ |\n])[^]*?\`\`\``)
 
 describe('docs/cli.md', () => {
   it('has the help of every command', async () => {
