@@ -98,4 +98,14 @@ export const disklessMutants = [
     find: 'if (journals.isUsed(id)) continue',
     replace: '',
   }),
+  planted('rewrites', 'drops the aborted transactions in a merge', {
+    file: 'src/engine/rewriting/rewrite.ts',
+    find: 'const transactions = writer.scan.found',
+    replace: 'const transactions = { aborted: [], open: [] }',
+  }),
+  planted('rewrites-wiped', 'deletes a replaced object before its replacement is in the stored metadata', {
+    file: 'src/engine/tiering/cleaner.ts',
+    find: ' && this.#copies.everyCopyHas(applied)',
+    replace: '',
+  }),
 ]
