@@ -62,6 +62,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [57, [0, 2]],
   [60, [0, 2]],
   [61, [0, 0]],
+  [64, [0, 0]],
   [65, [0, 0]],
   [66, [0, 2]],
   [74, [0, 1]],
