@@ -17,7 +17,7 @@
 import { parseArgs } from 'node:util'
 import { clusterMutants } from './cores/mutants/mutant-list.ts'
 import { findClusterMutant } from './cores/mutants/mutants.ts'
-import { findNodesMutant, nodesMutants } from './full/mutants.ts'
+import { findNodesMutant, nodesMutants } from './full/mutants/index.ts'
 import { mutants } from './single/mutant-list.ts'
 import { findMutant } from './single/mutants.ts'
 import { sweepFaults, sweepScenario, sweepSeed } from './single/scenarios/sweep.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lossScenarios } from './loss-scenarios.ts'
 import { runNodes } from './run.ts'
+import { lossScenarios } from './scenarios/losses.ts'
 
 for (const scenario of lossScenarios) {
   test(scenario.title, async () => {

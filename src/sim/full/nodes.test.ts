@@ -5,9 +5,9 @@ import { ropeOf } from '../../base/rope.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { whyNotPlanted } from '../single/mutants.ts'
-import { nodesMutants } from './mutants.ts'
+import { nodesMutants } from './mutants/index.ts'
 import { NodesRun, type NodesScenario, runNodes } from './run.ts'
-import { nodesScenarios } from './scenarios.ts'
+import { nodesScenarios } from './scenarios/index.ts'
 
 test('whole nodes keep what they acknowledge; a seed twice is the same run', async () => {
   for (const scenario of nodesScenarios.filter(({ name }) => /kills|partitions/.test(name))) {

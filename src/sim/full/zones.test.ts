@@ -6,7 +6,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { Ground } from './diskless/ground.ts'
 import { runNodes } from './run.ts'
-import { relayObjectsOf, zoneScenarios } from './zone-scenarios.ts'
+import { relayObjectsOf, zoneScenarios } from './scenarios/zones.ts'
 import { ZoneClient } from './zones/zone-client.ts'
 
 const large = Buffer.alloc(300_000, 1)

@@ -4,8 +4,8 @@ import type { NodeId } from '../../../base/ids.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
-import { disklessScenarios } from '../diskless-scenarios.ts'
 import { runNodes } from '../run.ts'
+import { disklessScenarios } from '../scenarios/diskless.ts'
 import { Ground } from './ground.ts'
 
 const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
 import { isSeal } from '../../../objects/keys.ts'
 import type { SimulatedVolume } from '../../fakes/volume.ts'
-import { giveVolumes, newVolume, restart } from '../volume-scenarios.ts'
+import { giveVolumes, newVolume, restart } from '../scenarios/volumes.ts'
 import { Ground } from './ground.ts'
 
 async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<ArchiveSettings> = {}) {

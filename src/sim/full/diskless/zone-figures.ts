@@ -3,7 +3,7 @@
  * thresholds and a store as slow as S3. Every zone produces to all partitions and consumes all of them. Exits with 1 at 2 % or more.
  */
 
-import { withZoneTraffic } from '../zone-scenarios.ts'
+import { withZoneTraffic } from '../scenarios/zones.ts'
 import { Ground } from './ground.ts'
 
 const seconds = Number(process.argv[2] ?? 10)

@@ -1,12 +1,12 @@
 /** Whole nodes with all features together, under what operators do: each action between ordinary faults, and all of them mixed. */
 
-import { changeConfigs, throttleCopies } from './config-changes.ts'
-import { corruptAllReplicas, corruptReplica } from './corruption.ts'
-import { anyFault, connectLate, cutAroundSeal, stop } from './faults.ts'
-import { fillDisk, grow, replaceDisks, skewClock } from './operator.ts'
-import { restoreFromBackups } from './restore.ts'
-import { roleScenarios } from './role-scenarios.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
+import { changeConfigs, throttleCopies } from '../config-changes.ts'
+import { corruptAllReplicas, corruptReplica } from '../corruption.ts'
+import { anyFault, connectLate, cutAroundSeal, stop } from '../faults.ts'
+import { fillDisk, grow, replaceDisks, skewClock } from '../operator.ts'
+import { restoreFromBackups } from '../restore.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { roleScenarios } from './roles.ts'
 
 const together = { hasEverything: true, storeShare: 0.6, fiveShare: 0.3 }
 /** Longer than a run: whatever times out was young. */

@@ -1,12 +1,12 @@
 /** Brokers apart from storage nodes, with all features. A broker's disk may be wiped at any time. */
-import type { Prng } from '../../base/prng.ts'
-import type { NodeRole } from '../../cluster/record-tables.ts'
-import { cacheFolder, topicsFolder } from '../../log/paths.ts'
-import { corruptReplica } from './corruption.ts'
-import { anyFault } from './faults.ts'
-import { fillDisk, replaceDisks } from './operator.ts'
-import { restoreFromBackups } from './restore.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
+import type { Prng } from '../../../base/prng.ts'
+import type { NodeRole } from '../../../cluster/record-tables.ts'
+import { cacheFolder, topicsFolder } from '../../../log/paths.ts'
+import { corruptReplica } from '../corruption.ts'
+import { anyFault } from '../faults.ts'
+import { fillDisk, replaceDisks } from '../operator.ts'
+import { restoreFromBackups } from '../restore.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
 
 const writableMsMax = 30_000
 

@@ -1,17 +1,17 @@
 /** Whole nodes under faults, each kind alone and all together. */
 
-import { balanceScenarios } from './balance-scenarios.ts'
-import { disklessScenarios } from './diskless-scenarios.ts'
-import { anyFault, crash, part, slow, stop } from './faults.ts'
-import { joinScenarios } from './join-scenarios.ts'
-import { leavingScenarios } from './leaving-scenarios.ts'
-import { lossScenarios } from './loss-scenarios.ts'
-import { operatorScenarios } from './operator-scenarios.ts'
-import { rackScenarios } from './rack-scenarios.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
-import { statelessScenarios } from './stateless-scenarios.ts'
-import { volumeScenarios } from './volume-scenarios.ts'
-import { zoneScenarios } from './zone-scenarios.ts'
+import { anyFault, crash, part, slow, stop } from '../faults.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { balanceScenarios } from './balance.ts'
+import { disklessScenarios } from './diskless.ts'
+import { joinScenarios } from './joins.ts'
+import { leavingScenarios } from './leaving.ts'
+import { lossScenarios } from './losses.ts'
+import { operatorScenarios } from './operators.ts'
+import { rackScenarios } from './racks.ts'
+import { statelessScenarios } from './stateless.ts'
+import { volumeScenarios } from './volumes.ts'
+import { zoneScenarios } from './zones.ts'
 
 /** Until a node counts as gone, and others have its part. */
 const awayLimitMs = 30_000

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type NodesScenario, runNodes } from './run.ts'
-import { statelessScenarios } from './stateless-scenarios.ts'
+import { type NodesScenario, runNodes } from '../run.ts'
+import { statelessScenarios } from './stateless.ts'
 
 test('all disks are lost under transactions and groups, and the cluster comes back with everything', async () => {
   const scenario = statelessScenarios.find(({ name }) => name === 'stateless-all-disks') as NodesScenario

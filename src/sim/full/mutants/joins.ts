@@ -1,5 +1,5 @@
 /** Planted bugs of joins and addresses. */
-import type { NodesMutant } from './mutants.ts'
+import type { NodesMutant } from './index.ts'
 
 export const joinMutants: readonly NodesMutant[] = [
   {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { leavingScenarios } from './leaving-scenarios.ts'
-import { type NodesScenario, runNodes } from './run.ts'
+import { type NodesScenario, runNodes } from '../run.ts'
+import { leavingScenarios } from './leaving.ts'
 
 async function countsOf(name: string, seed: number): Promise<(what: string) => number> {
   const scenario = leavingScenarios.find(one => one.name === name) as NodesScenario

@@ -1,10 +1,10 @@
 /** Nodes join a cluster under load and faults, replace others, and return at other addresses. */
-import type { NodeId } from '../../base/ids.ts'
-import { startLimitMs } from './cluster.ts'
-import { Joiner } from './joiner.ts'
-import type { Machine } from './machine.ts'
-import { perhapsFault, takeDown } from './operator.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
+import type { NodeId } from '../../../base/ids.ts'
+import { startLimitMs } from '../cluster.ts'
+import { Joiner } from '../joiner.ts'
+import type { Machine } from '../machine.ts'
+import { perhapsFault, takeDown } from '../operator.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
 
 const redialMs = 100
 

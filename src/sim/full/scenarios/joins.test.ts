@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeId } from '../../base/ids.ts'
-import { joinScenarios } from './join-scenarios.ts'
-import { Joiner } from './joiner.ts'
-import { NodesRun, runNodes } from './run.ts'
+import type { NodeId } from '../../../base/ids.ts'
+import { Joiner } from '../joiner.ts'
+import { NodesRun, runNodes } from '../run.ts'
+import { joinScenarios } from './joins.ts'
 
 test('nodes join under faults, and are found at new addresses', async () => {
   const counts: string[] = []

@@ -1,10 +1,10 @@
 /** Whole nodes whose topics are stored ones, the internal topics too. No record may be lost, whatever happens to the disks. */
-import type { Prng } from '../../base/prng.ts'
-import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
-import type { Journal } from '../../cluster/journals.ts'
-import type { Topic } from '../../cluster/metadata.ts'
-import { archiveSettings } from '../../config/tiering-settings.ts'
-import { isUndecided } from '../../engine/api/faults.ts'
+import type { Prng } from '../../../base/prng.ts'
+import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
+import type { Journal } from '../../../cluster/journals.ts'
+import type { Topic } from '../../../cluster/metadata.ts'
+import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { isUndecided } from '../../../engine/api/faults.ts'
 import {
   firstMendingNumber,
   isSeal,
@@ -12,15 +12,15 @@ import {
   parseJournalKey,
   parsePartitionKey,
   parsePartitionRef,
-} from '../../objects/keys.ts'
-import { restoreDisk } from '../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../fakes/disk.ts'
-import { FileSystem } from '../fakes/file-system.ts'
-import { fairWeather, type SimulatedBucket, type StoreRequest } from '../fakes/object-store.ts'
-import type { NodeTuning } from '../single/tuning.ts'
-import { startLimitMs } from './cluster.ts'
-import { anyFault } from './faults.ts'
-import { type NodesRun, type NodesScenario, topicName } from './run.ts'
+} from '../../../objects/keys.ts'
+import { restoreDisk } from '../../../objects/restore/restoring.ts'
+import { MemoryDisk } from '../../fakes/disk.ts'
+import { FileSystem } from '../../fakes/file-system.ts'
+import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../fakes/object-store.ts'
+import type { NodeTuning } from '../../single/tuning.ts'
+import { startLimitMs } from '../cluster.ts'
+import { anyFault } from '../faults.ts'
+import { type NodesRun, type NodesScenario, topicName } from '../run.ts'
 
 const takeoverLimitMs = 60_000
 

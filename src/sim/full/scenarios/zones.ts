@@ -1,12 +1,12 @@
 /** Diskless topics in three zones. All clients have a zone: those of the other features by their listener. */
-import type { NodeId } from '../../base/ids.ts'
-import type { Prng } from '../../base/prng.ts'
-import type { ArchiveSettings } from '../../config/tiering-settings.ts'
-import { fairWeather, type SimulatedBucket } from '../fakes/object-store.ts'
-import { storedTuning } from './diskless-scenarios.ts'
-import { anyFault } from './faults.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
-import { disklessTopic, type Load, replicatedTopic, ZoneTraffic, zones } from './zones/traffic.ts'
+import type { NodeId } from '../../../base/ids.ts'
+import type { Prng } from '../../../base/prng.ts'
+import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
+import { fairWeather, type SimulatedBucket } from '../../fakes/object-store.ts'
+import { anyFault } from '../faults.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { disklessTopic, type Load, replicatedTopic, ZoneTraffic, zones } from '../zones/traffic.ts'
+import { storedTuning } from './diskless.ts'
 
 const finishLimitMs = 40_000
 

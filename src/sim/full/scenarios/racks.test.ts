@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { rackScenarios } from './rack-scenarios.ts'
-import { runNodes } from './run.ts'
+import { runNodes } from '../run.ts'
+import { rackScenarios } from './racks.ts'
 
 const [calm, faulty] = rackScenarios
 

@@ -1,18 +1,18 @@
 /** Stateless nodes lose their disks, under producers, transactions and groups. Nothing that was acknowledged may be lost or doubled. */
 
-import { ropeOf } from '../../base/rope.ts'
-import { hasObjects } from '../../cluster/archived-segments.ts'
-import type { Engine } from '../../engine/engine.ts'
-import { absentMs } from '../../engine/stateless/absent-nodes.ts'
-import { partitionFolder } from '../../objects/keys.ts'
-import { buildBatch } from '../../wire/build-batch.ts'
-import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
-import { startLimitMs } from './cluster.ts'
-import { storedTuning } from './diskless-scenarios.ts'
-import { anyFault } from './faults.ts'
-import { takeBackup } from './restore.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
+import { ropeOf } from '../../../base/rope.ts'
+import { hasObjects } from '../../../cluster/archived-segments.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { absentMs } from '../../../engine/stateless/absent-nodes.ts'
+import { partitionFolder } from '../../../objects/keys.ts'
+import { buildBatch } from '../../../wire/build-batch.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
+import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import { startLimitMs } from '../cluster.ts'
+import { anyFault } from '../faults.ts'
+import { takeBackup } from '../restore.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { storedTuning } from './diskless.ts'
 
 /** From the start of the last empty node to an acknowledgement in every partition. */
 const writableMs = 15_000

@@ -3,16 +3,16 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { invariant } from '../../base/invariant.ts'
-import type { Found } from '../cores/mutants/mutants.ts'
-import type { Edit } from '../single/mutant-list.ts'
-import { copyMutated } from '../single/mutants.ts'
-import { disklessMutants } from './diskless-mutants.ts'
-import { joinMutants } from './join-mutants.ts'
-import { leavingMutants } from './leaving/mutants.ts'
-import { rackMutants } from './rack-mutants.ts'
-import { statelessMutants } from './stateless-mutants.ts'
-import { zoneMutants } from './zones/mutants.ts'
+import { invariant } from '../../../base/invariant.ts'
+import type { Found } from '../../cores/mutants/mutants.ts'
+import type { Edit } from '../../single/mutant-list.ts'
+import { copyMutated } from '../../single/mutants.ts'
+import { disklessMutants } from './diskless.ts'
+import { joinMutants } from './joins.ts'
+import { leavingMutants } from './leaving.ts'
+import { rackMutants } from './racks.ts'
+import { statelessMutants } from './stateless.ts'
+import { zoneMutants } from './zones.ts'
 
 export interface NodesMutant {
   readonly name: string
@@ -286,8 +286,8 @@ export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number
   try {
     const copy = copyMutated(folder, mutant.edits)
     const from = (file: string) => import(pathToFileURL(join(copy, 'src/sim/full', file)).href)
-    const { runNodes }: typeof import('./run.ts') = await from('run.ts')
-    const { nodesScenarios }: typeof import('./scenarios.ts') = await from('scenarios.ts')
+    const { runNodes }: typeof import('../run.ts') = await from('run.ts')
+    const { nodesScenarios }: typeof import('../scenarios/index.ts') = await from('scenarios.ts')
     const scenario = nodesScenarios.find(other => other.name === mutant.scenario)
     invariant(scenario !== undefined, 'a mutant names a scenario that exists')
     for (let seed = 1; seed <= mutant.seedsMax; seed++) {

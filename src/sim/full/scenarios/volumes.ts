@@ -1,11 +1,11 @@
 /** Nodes whose journals are on volumes: one that all share, or one each. No record may be lost while its volume exists. */
-import { isSeal } from '../../objects/keys.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
-import { SimulatedVolume } from '../fakes/volume.ts'
-import { startLimitMs } from './cluster.ts'
-import { storedTuning } from './diskless-scenarios.ts'
-import { anyFault } from './faults.ts'
-import type { NodesRun, NodesScenario } from './run.ts'
+import { isSeal } from '../../../objects/keys.ts'
+import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import { SimulatedVolume } from '../../fakes/volume.ts'
+import { startLimitMs } from '../cluster.ts'
+import { anyFault } from '../faults.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { storedTuning } from './diskless.ts'
 
 const takeoverLimitMs = 60_000
 const never = { until: new Promise<void>(() => {}), isAfter: false }

@@ -1,6 +1,6 @@
 /** Fetching from the nearest replica, in three racks. */
-import { anyFault, cutAroundSeal } from './faults.ts'
-import type { NodesScenario } from './run.ts'
+import { anyFault, cutAroundSeal } from '../faults.ts'
+import type { NodesScenario } from '../run.ts'
 
 const calm: NodesScenario = {
   name: 'nodes-racks-calm',

@@ -1,9 +1,9 @@
 /** Whole nodes with all features together, while the balancer moves their partitions. */
-import type { NodeId } from '../../base/ids.ts'
-import { loadOf } from '../../cluster/node-load.ts'
-import { anyFault } from './faults.ts'
-import { replaceDisks } from './operator.ts'
-import type { NodesScenario } from './run.ts'
+import type { NodeId } from '../../../base/ids.ts'
+import { loadOf } from '../../../cluster/node-load.ts'
+import { anyFault } from '../faults.ts'
+import { replaceDisks } from '../operator.ts'
+import type { NodesScenario } from '../run.ts'
 
 const balance: NodesScenario = {
   hasEverything: true,
