@@ -70,6 +70,7 @@ const advertised: Readonly<Record<number, readonly [number, number]>> = {
   57: [0, 2],
   60: [0, 2],
   61: [0, 0],
+  64: [0, 0],
   65: [0, 0],
   66: [0, 2],
   74: [0, 1],

@@ -287,7 +287,7 @@ export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number
     const copy = copyMutated(folder, mutant.edits)
     const from = (file: string) => import(pathToFileURL(join(copy, 'src/sim/full', file)).href)
     const { runNodes }: typeof import('../run.ts') = await from('run.ts')
-    const { nodesScenarios }: typeof import('../scenarios/index.ts') = await from('scenarios.ts')
+    const { nodesScenarios }: typeof import('../scenarios/index.ts') = await from('scenarios/index.ts')
     const scenario = nodesScenarios.find(other => other.name === mutant.scenario)
     invariant(scenario !== undefined, 'a mutant names a scenario that exists')
     for (let seed = 1; seed <= mutant.seedsMax; seed++) {
