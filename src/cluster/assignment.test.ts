@@ -367,6 +367,8 @@ describe('the controller', () => {
     run(10_000)
     cluster.dead.add(3)
     run(20_000)
+    assert.equal(String(holders()[0]), '1,2,3')
+    run(300_000)
     assert.ok(holders()[0]?.includes(node(4)), `${holders()}`)
     assert.equal(moveOf(record()), null)
     cluster.dead.delete(3)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, randomId, saveIdentity } from './identity.ts'
@@ -75,7 +76,7 @@ describe('the identity of a node', () => {
       const found = await loadIdentity(disk)
       disk.files.flip('identity', at, 1 << (at % 8))
       assert.ok(
-        [identity, older].some(one => JSON.stringify(one) === JSON.stringify(found)),
+        [identity, older].some(one => isDeepStrictEqual(one, found)),
         `byte ${at}`,
       )
     }
