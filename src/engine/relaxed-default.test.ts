@@ -28,6 +28,7 @@ for (const count of [1, 3]) {
     assert.equal(flushOf(timed)[0], 'sync synced')
     await timed.cluster.stop(1)
     await timed.cluster.restart(1)
+    await timed.until('it has read its log', () => timed.partition(1) !== undefined)
     await timed.until('the controller has corrected it', () => flushOf(timed).every(each => each === 'relaxed early'))
   })
 }
