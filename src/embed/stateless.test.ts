@@ -55,3 +55,17 @@ test('a stateless cluster with a journal store has its records after a wipe', as
   await cluster.wipe()
   assert.deepEqual(await valuesOf(cluster.broker(await cluster.writerOf('orders', 0)), 'orders'), ['one'])
 })
+
+test('a stateless broker starts with users, and has them after a wipe', async () => {
+  await using broker = await startBroker({ stateless: true, users: { admin: 'a long password', alice: 'another one' } })
+  await broker.wipe()
+  assert.deepEqual([...broker.engine.node.metadata.security.users.keys()], ['admin', 'alice'])
+})
+
+test('a stateless cluster starts with users', async () => {
+  await using cluster = await startCluster({
+    stateless: true,
+    users: { admin: 'a long password', alice: 'another one' },
+  })
+  assert.ok(cluster.broker(2).engine.node.metadata.security.users.has('admin'))
+})

@@ -361,7 +361,9 @@ export class Node implements NodeView {
         else if (!this.stored.mustPrecede(command, result) || !(wasInStore || livesInStore(this.metadata)))
           resolve(result)
         else
-          this.stored.wait(this.metadata.applied, deadlineMs - clock.monotonicMs()).then(() => resolve(result), reject)
+          this.stored
+            .wait(this.metadata.applied, deadlineMs - clock.monotonicMs(), result)
+            .then(() => resolve(result), reject)
       }
       this.request(command, timeoutMs, onEnd, id)
     })

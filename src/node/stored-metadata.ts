@@ -10,7 +10,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { type Command, diskless } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'
-import type { Outcome } from '../cluster/outcome.ts'
+import { done, type Outcome } from '../cluster/outcome.ts'
 import type { Timer } from '../io/clock.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import { requestError } from './requests.ts'
@@ -28,6 +28,16 @@ export interface MetadataCopier {
   onCommand(encoded: Buffer): void
   /** `wanted` has risen, or the leader has changed. */
   wake(): void
+}
+
+/** The cluster has decided, but would forget the decision if it lost all disks now. */
+export class NotYetStored extends TidelogError {
+  readonly outcome: Outcome
+
+  constructor(outcome: Outcome) {
+    super('TIMED_OUT', 'the object store did not confirm the change in time; it may still be made')
+    this.outcome = outcome
+  }
 }
 
 interface Waiter {
@@ -86,16 +96,14 @@ export class StoredMetadata {
     return this.#add({ applied, onStored })
   }
 
-  /** Rejects with `TIMED_OUT` or `CLOSED`. */
-  wait(applied: number, timeoutMs: number): Promise<void> {
+  /** Rejects with `NotYetStored` or `CLOSED`. `outcome`: of the command that is waited for. */
+  wait(applied: number, timeoutMs: number, outcome: Outcome = done()): Promise<void> {
     if (this.has(applied)) return Promise.resolve()
     if (this.#isClosed) return Promise.reject(requestError('CLOSED'))
     return new Promise((resolve, reject) => {
       const timer = this.#node.ports.clock.setTimer(Math.max(0, timeoutMs), () => {
         cancel()
-        reject(
-          new TidelogError('TIMED_OUT', 'the object store did not confirm the change in time; it may still be made'),
-        )
+        reject(new NotYetStored(outcome))
       })
       const ending = (end: () => void) => () => {
         timer.cancel()

@@ -10,7 +10,7 @@ import type { Disk } from '../io/disk.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
-import { makeUsers, mustHaveTokenKeys, openUsers } from './auth/users.ts'
+import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
 import type { BackendOptions } from './backend.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
@@ -110,8 +110,10 @@ export class Server implements AsyncDisposable {
     stateless?.watch(engine.backend.engine, cluster?.neighbors ?? null)
     opened.defer(() => stateless?.unwatch())
     const authenticator = openUsers(() => engine.backend.engine.security, startup)
-    if (cluster === null) await settleUsers(startup, engine, authenticator)
+    // A start that is refused for this reason leaves the store untouched.
+    if (cluster === null && !namesUsers(settings)) mustKnowClients(settings, authenticator)
     await engine.checkStore('recovered')
+    if (cluster === null) await settleUsers(startup, engine, authenticator)
 
     listeners = await openListeners(startup, {
       http,
@@ -228,13 +230,21 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
   await listeners.admit()
 }
 
-/** Creates the first user. Off loopback, clients must authenticate: this is checked before Kafka and text clients are admitted. */
+/**
+ * Creates the users that the settings name. It must follow `checkStore`: with diskless topics a change of users waits until the store has it,
+ * and nothing is copied to the store before that check.
+ */
 async function settleUsers(
   { settings, log }: Startup,
   engine: OpenEngine,
   authenticator: Authenticator,
 ): Promise<void> {
   await makeUsers(engine.backend.engine.security, settings, log)
+  mustKnowClients(settings, authenticator)
+}
+
+/** Off loopback, clients must authenticate: this is checked before Kafka and text clients are admitted. */
+function mustKnowClients(settings: Settings, authenticator: Authenticator): void {
   if (!knowsClients(settings, authenticator))
     throw new TidelogError('CONFIG', openToAll(settings.host, settings.cluster !== null))
 }

@@ -20,9 +20,12 @@ export class SecurityStore {
 
   /** Durable, and known to this node, when it resolves. */
   async change(command: SecurityCommand): Promise<ChangeOutcome> {
-    const outcome = await this.#propose(command)
-    return outcome.ok ? { error: 'NONE', message: null } : { error: errors[outcome.error], message: outcome.message }
+    return changeOutcomeOf(await this.#propose(command))
   }
+}
+
+export function changeOutcomeOf(outcome: Outcome): ChangeOutcome {
+  return outcome.ok ? { error: 'NONE', message: null } : { error: errors[outcome.error], message: outcome.message }
 }
 
 const errors: Readonly<Record<Extract<Outcome, { ok: false }>['error'], KafkaErrorName>> = {

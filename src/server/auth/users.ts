@@ -3,7 +3,9 @@
 import { TidelogError } from '../../base/errors.ts'
 import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
 import type { TokenSettings } from '../../config/configs.ts'
-import type { SecurityStore } from '../../engine/api/security-store.ts'
+import { changeOutcomeOf, type SecurityStore } from '../../engine/api/security-store.ts'
+import type { ChangeOutcome } from '../../engine/api/storage.ts'
+import { NotYetStored } from '../../node/stored-metadata.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { readText } from '../../platform/read-text.ts'
@@ -75,6 +77,9 @@ export async function credentialsOf(user: string, password: string) {
   return keys.map(({ mechanism, ...rest }) => ({ user, mechanism: mechanismNumbers[mechanism], ...rest }))
 }
 
+export const namesUsers = ({ firstUser, jaasUsers = [] }: Settings): boolean =>
+  firstUser !== null || jaasUsers.length > 0
+
 /** Makes the users that the settings name, and warns of listeners at which no client can authenticate even so. */
 export async function makeUsers(store: SecurityStore, settings: Settings, log: Logger): Promise<void> {
   await makeFirstUser(store, settings, log)
@@ -83,12 +88,28 @@ export async function makeUsers(store: SecurityStore, settings: Settings, log: L
     log.warn({ component: 'security' }, warning)
 }
 
+/** A broker does not stay down for its object store: a change that has taken effect here is copied when the store is back. */
+async function putAtStart(
+  store: SecurityStore,
+  credentials: Awaited<ReturnType<typeof credentialsOf>>,
+  isFirst: boolean,
+  log: Logger,
+): Promise<ChangeOutcome> {
+  try {
+    return await store.change({ do: 'changeUsers', removals: [], credentials, isFirst })
+  } catch (error) {
+    if (!(error instanceof NotYetStored)) throw error
+    log.warn({ component: 'security' }, 'the object store has not confirmed the users of this start yet')
+    return changeOutcomeOf(error.outcome)
+  }
+}
+
 /** As a super user. One of that name who is there stays as he is: a password that was changed is not changed back. */
 async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log: Logger): Promise<void> {
   if (firstUser === null || store.state.users.has(firstUser.name)) return
   const { name: user, password } = firstUser
   const credentials = await credentialsOf(user, password)
-  const { error, message } = await store.change({ do: 'changeUsers', removals: [], credentials, isFirst: true })
+  const { error, message } = await putAtStart(store, credentials, true, log)
   // Another node of the cluster was quicker.
   if (error === 'DUPLICATE_RESOURCE') return
   if (error !== 'NONE') throw new TidelogError('REFUSED', `the first user cannot be created: ${message}`)
@@ -108,7 +129,7 @@ async function putJaasUsers(
       credentials.push(...(await credentialsOf(name, password)))
   }
   if (credentials.length > 0) {
-    const { error, message } = await store.change({ do: 'changeUsers', removals: [], credentials, isFirst: false })
+    const { error, message } = await putAtStart(store, credentials, false, log)
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }

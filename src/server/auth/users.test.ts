@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { TidelogError } from '../../base/errors.ts'
+import { Metadata } from '../../cluster/metadata.ts'
+import { done, refused } from '../../cluster/outcome.ts'
+import { checkOptions } from '../../embed/options.ts'
+import { SecurityStore } from '../../engine/api/security-store.ts'
+import { NotYetStored } from '../../node/stored-metadata.ts'
+import type { Logger } from '../logging/log.ts'
+import { makeUsers } from './users.ts'
+
+/** The warnings of a start whose changes of users end with this error. */
+async function startWith(error: Error): Promise<string[]> {
+  const { security } = new Metadata()
+  const store = new SecurityStore(
+    () => security,
+    () => Promise.reject(error),
+  )
+  const { settings } = checkOptions({ users: { admin: 'a long password' } })
+  const warnings: string[] = []
+  const log = { info: () => {}, warn: (_about: unknown, text: string) => warnings.push(text) } as unknown as Logger
+  await makeUsers(store, { ...settings, jaasUsers: [{ name: 'alice', password: 'another one' }] }, log)
+  return warnings
+}
+
+it('a start goes on when its users exist and only the object store has yet to confirm them', async () => {
+  const warnings = await startWith(new NotYetStored(done()))
+  assert.equal(warnings.filter(text => text.includes('has not confirmed the users')).length, 2)
+})
+
+it('a start fails when its users were refused, or may not exist', async () => {
+  await assert.rejects(startWith(new NotYetStored(refused('INVALID', 'no'))), { code: 'REFUSED' })
+  await assert.rejects(startWith(new TidelogError('TIMED_OUT', 'no majority')), { code: 'TIMED_OUT' })
+})
