@@ -101,6 +101,7 @@ import { nodeHealthHandler } from './internal/node-health.ts'
 import { recoverHandler, surveyHandler } from './internal/recover.ts'
 import { repairHandlers } from './internal/repair.ts'
 import { copyHandlers } from './internal/replica-reads.ts'
+import { replicateTopicHandler } from './internal/replicate-topic.ts'
 import { sweepHandler } from './internal/sweep-store.ts'
 import { outcomesHandler } from './internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from './internal/upload-orders.ts'
@@ -325,6 +326,7 @@ export class Broker implements AsyncDisposable {
       giveUpHandler,
       changeNodeHandler,
       listNodesHandler,
+      replicateTopicHandler,
       sweepHandler(() => storage.sweeping?.() ?? null),
       recoverHandler(storage.recovery, forwarder),
     ]

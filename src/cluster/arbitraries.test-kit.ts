@@ -311,6 +311,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const assignments = pick % 5 === 0 ? [{ partition: count, nodes: replicas.map(({ nodeId }) => nodeId) }] : []
       return { do: what, topicId, version, total, placements, nowMs: pick, assignments }
     }
+    case 'unassignReplicas':
+      return { do: what, topicId, version: (topic?.version ?? 0) + Math.max(off, 0) }
     case 'assignReplicas': {
       const version = (topic?.version ?? 0) + Math.max(off, 0)
       const nodes = someReplicas(metadata, pick, amount % 4).map(({ nodeId }) => nodeId)

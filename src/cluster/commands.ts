@@ -428,6 +428,8 @@ export const commandTables = {
     0,
     diskless,
   ),
+  /** No partition of the topic is assigned to nodes any more; `version` is the topic's. */
+  unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
 } as const
 
 type Tables = typeof commandTables

@@ -47,7 +47,14 @@ import type { NodeRole } from './record-tables.ts'
 import { rewriteSealed } from './rewrites.ts'
 import { SecurityState } from './security-state.ts'
 import { StateChecksum } from './state-checksum.ts'
-import { assignReplicas, changeContext, configureTopic, createPartitions, createTopic } from './topic-changes.ts'
+import {
+  assignReplicas,
+  changeContext,
+  configureTopic,
+  createPartitions,
+  createTopic,
+  unassignReplicas,
+} from './topic-changes.ts'
 
 export interface Topic {
   readonly id: TopicId
@@ -337,6 +344,8 @@ export class Metadata {
         return configureTopic(this, command)
       case 'assignReplicas':
         return assignReplicas(this, command)
+      case 'unassignReplicas':
+        return unassignReplicas(this, command)
       case 'deleteTopic':
         return this.#deleteTopic(command.topicId)
       case 'purgeTopic':

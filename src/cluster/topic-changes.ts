@@ -73,9 +73,7 @@ export function configureTopic(metadata: Metadata, command: CommandOf<'configure
   const configs = new Map(command.configs.map(config => [config.name, config.value]))
   // Another number of copies is the cluster's to place.
   const isPlacedAnew = replication.replicas !== topic.replication.replicas
-  metadata.setPartitions({ ...topic, configs, replication }, one =>
-    isPlacedAnew ? { ...one, assignment: [], movedFrom: [] } : { ...one },
-  )
+  metadata.setPartitions({ ...topic, configs, replication }, one => (isPlacedAnew ? unassigned(one) : { ...one }))
   return done()
 }
 
@@ -95,6 +93,16 @@ export function assignReplicas(metadata: Metadata, command: CommandOf<'assignRep
   metadata.setPartitions({ ...topic, replication }, (_, index) => partitions[index] as Partition)
   return done()
 }
+
+/** A reassignment that is under way ends where it is. Each partition then wants the topic's number of replicas. */
+export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassignReplicas'>): Outcome {
+  const topic = topicAt(metadata, command)
+  if ('ok' in topic) return topic
+  metadata.setPartitions(topic, one => (one.assignment.length === 0 ? one : unassigned(one)))
+  return done()
+}
+
+const unassigned = (partition: Partition): Partition => ({ ...partition, assignment: [], movedFrom: [] })
 
 /** New partitions `[from, to)` of a topic. One without a placement gets its first segment later. */
 function openPlaced(

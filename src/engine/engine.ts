@@ -476,6 +476,10 @@ export class Engine implements Storage, AsyncDisposable {
     return this.#admin.reassign(id, moves)
   }
 
+  unassign(id: TopicId): Promise<ChangeOutcome> {
+    return this.#admin.unassign(id)
+  }
+
   replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {
     return this.#admin.replicate(id, factor)
   }

@@ -5,12 +5,14 @@
 
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { type PartitionId, unsealed } from '../chain/segment.ts'
-import type { Command } from '../cluster/commands.ts'
+import { type Command, elastic } from '../cluster/commands.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { Clock } from '../io/clock.ts'
 import { placeNextSegment } from '../node/next-segment.ts'
 import type { Node } from '../node/node.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
+import { nodesText } from './api/cluster-findings.ts'
+import { outdatedNodes } from './api/propose-at-level.ts'
 import type { ChangeOutcome, Election, Move, Storage } from './api/storage.ts'
 
 export interface ReplicaMovesParts {
@@ -46,6 +48,19 @@ export async function reassign(
     if (outcome.error === 'STALE') continue
     const error = outcome.error === 'INVALID' ? 'INVALID_REPLICA_ASSIGNMENT' : kafkaError(outcome)
     return moves.map(() => ({ error, message: outcome.message }))
+  }
+}
+
+export async function unassign({ node, propose }: ReplicaMovesParts, topicId: TopicId): Promise<ChangeOutcome> {
+  for (;;) {
+    const { metadata } = node()
+    const topic = metadata.topics.get(topicId)
+    if (topic === undefined || topic.isDeleting) return isGone
+    const old = outdatedNodes(metadata, elastic)
+    if (old.length > 0) return { error: 'UNSUPPORTED_VERSION', message: `upgrade ${nodesText(old)} first` }
+    const outcome = await propose({ do: 'unassignReplicas', topicId, version: topic.version })
+    if (outcome.ok) return done
+    if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }
   }
 }
 

@@ -22,7 +22,7 @@ import type {
   TopicSpec,
 } from './api/storage.ts'
 import type { OpenTopics } from './open-topics.ts'
-import { electLeader, kafkaError, type ReplicaMovesParts, reassign } from './reassignments.ts'
+import { electLeader, kafkaError, type ReplicaMovesParts, reassign, unassign } from './reassignments.ts'
 
 export interface TopicAdminParts extends ReplicaMovesParts {
   readonly random: Random
@@ -108,6 +108,10 @@ export class TopicAdmin {
 
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
     return reassign(this.#parts, id, moves)
+  }
+
+  unassign(id: TopicId): Promise<ChangeOutcome> {
+    return unassign(this.#parts, id)
   }
 
   async replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {

@@ -57,6 +57,7 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
   'createPartitions',
   'configureTopic',
   'assignReplicas',
+  'unassignReplicas',
   'deleteTopic',
   'changeUsers',
   'changeAcls',

@@ -49,6 +49,7 @@ function defineChanging(topic: Command): void {
       wholeNumber(1, 100_000),
     )
     .option('--replication-factor <N>', 'change the replication factor to this', wholeNumber(1, 1000))
+    .option('--unassign', 'remove the partitions’ assignments to nodes, so that the cluster balances them')
     .action(async (name, flags) => (await import('./config.ts')).configureTopic(name, flags))
   verb(topic, 'trim <NAME>', 'Delete the oldest records of a topic.')
     .addOption(brokersOption())

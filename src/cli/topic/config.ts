@@ -12,6 +12,7 @@ interface ConfigFlags extends BrokerFlags, OutputFlags {
   readonly deleteConfig?: readonly string[]
   readonly partitions?: number
   readonly replicationFactor?: number
+  readonly unassign?: boolean
 }
 
 /** `topic config -o json` is a list of these. */
@@ -23,15 +24,16 @@ interface ShownConfig {
 }
 
 export async function configureTopic(name: string, flags: ConfigFlags): Promise<void> {
-  const { addConfig = [], deleteConfig = [], partitions, replicationFactor } = flags
+  const { addConfig = [], deleteConfig = [], partitions, replicationFactor, unassign = false } = flags
+  const changesReplicas = replicationFactor !== undefined || unassign
   await withCluster(flags.brokers, async cluster => {
     const topic = await cluster.topic(name)
     if (partitions !== undefined) await growTopic(cluster, topic, partitions)
-    if (replicationFactor !== undefined) {
+    if (changesReplicas) {
       const grown = partitions === undefined ? topic : await cluster.createdTopic(name)
-      await replicateTopic(cluster, grown, replicationFactor)
+      await replicateTopic(cluster, grown, { count: replicationFactor ?? null, unassigns: unassign })
     }
-    const hasGrown = partitions !== undefined || replicationFactor !== undefined
+    const hasGrown = partitions !== undefined || changesReplicas
     if (hasGrown && addConfig.length + deleteConfig.length === 0) return
     const known = await attempt(`read the configs of topic ${name}`, () => configsOf(cluster, name))
     if (addConfig.length + deleteConfig.length === 0) return await showConfigs(known, flags)

@@ -1,34 +1,99 @@
-/** `topic config --replication-factor`: says on which nodes the copies of each partition are to lie. The brokers make and remove them. */
+/** `topic config --replication-factor` and `--unassign`. The brokers choose the nodes, and create and remove the replicas. */
 import { exitCodes } from '../../base/errors.ts'
+import { keepsFactor, replicateTopicApi } from '../../broker/internal/replicate-topic.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
+import { withBroker } from '../client/broker-ask.ts'
 import type { Cluster, TopicFacts } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
-import { counted, note } from '../terminal/output.ts'
+import { counted, note, printable } from '../terminal/output.ts'
 
 const acceptMsMax = 30_000
 
 type Placed = Pick<TopicFacts['partitions'][number], 'partition' | 'replicas'>
 
-export async function replicateTopic(cluster: Cluster, { name, partitions }: TopicFacts, count: number): Promise<void> {
-  const all = (await allNodes(cluster.addresses))?.nodes
+interface ReplicaChange {
+  /** Null keeps the replication factor. */
+  readonly count: number | null
+  readonly unassigns: boolean
+}
+
+const exitCodeOf: Readonly<Record<string, number>> = {
+  CLUSTER_AUTHORIZATION_FAILED: exitCodes.denied,
+  UNKNOWN_TOPIC_OR_PARTITION: exitCodes.notFound,
+}
+
+export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change: ReplicaChange): Promise<void> {
+  const { name, partitions } = topic
+  const { count, unassigns } = change
+  const known = await allNodes(cluster.addresses)
+  const all = known?.nodes
   const storing = all?.filter(({ role }) => role !== 'broker').map(({ nodeId }) => nodeId)
   const nodes = storing ?? (await attempt('list the brokers', () => cluster.nodeIds()))
-  if (count > nodes.length) {
+  if (count !== null && count > nodes.length) {
     const there = nodes.length === 1 ? 'there is one node' : `there are ${nodes.length} nodes`
     throw new CliError(
       exitCodes.runtime,
       `topic ${name} cannot have ${count} replicas: ${there}${nodes.length < (all?.length ?? 0) ? ' with the storage role' : ''}`,
     )
   }
+  // A broker that did not list its nodes does not know the request either, or has refused this user.
+  const response = known === null && !unassigns ? null : await ask(cluster, name, change)
+  const error = response === null ? 'UNSUPPORTED_VERSION' : kafkaErrorName(response.errorCode)
+  if (error === 'UNSUPPORTED_VERSION' && count !== null && !unassigns && (known === null || response !== null))
+    return assignReplicas(cluster, topic, nodes, count)
+  if (response === null || error !== 'NONE') {
+    const silent = `${cluster.name} did not respond: it is not tidelog, is an older release, or has stopped`
+    const why = response === null ? silent : printable(response.errorMessage ?? error)
+    throw new CliError(exitCodeOf[error] ?? exitCodes.runtime, `cannot change the replicas of topic ${name}: ${why}`)
+  }
+  const { hasChanged, assigned } = response
+  if (count !== null) note(hasChanged ? changedText(name, count, partitions.length) : unchangedText(name, count))
+  const some = counted(assigned, 'partition')
+  if (assigned === 0) {
+    if (unassigns) note(`topic ${name}: no partition is assigned to nodes`)
+  } else if (hasChanged || unassigns) {
+    note(`topic ${name}: removed the assignments of ${some}; the cluster now chooses their nodes`)
+  } else note(`topic ${name}: the assignments of ${some} remain; --unassign lets the cluster balance them`)
+}
+
+/** Null where no broker responds. The request may be repeated. */
+async function ask({ addresses }: Cluster, name: string, { count, unassigns }: ReplicaChange) {
+  const request = { name, replicationFactor: count ?? keepsFactor, unassigns }
+  for (const address of addresses) {
+    const asking = withBroker(address, broker => broker.ask(replicateTopicApi, 0, request), acceptMsMax)
+    const response = await asking.catch(() => null)
+    if (response !== null) return response
+  }
+  return null
+}
+
+/** Kafka and older releases change the number of replicas only by assignments. */
+async function assignReplicas(
+  cluster: Cluster,
+  { name, partitions }: TopicFacts,
+  nodes: readonly number[],
+  count: number,
+): Promise<void> {
   const moves = placeCopies(partitions, nodes, count)
-  const copies = count === 1 ? 'one replica' : `${count} replicas`
-  if (moves.length === 0) return note(`topic ${name}: every partition has ${copies} already`)
+  if (moves.length === 0) return note(unchangedText(name, count))
   const wanted = moves.map(({ partition, replicas }) => ({ partitionIndex: partition, replicas }))
   await attempt(`change the replicas of topic ${name}`, () =>
     cluster.call('AlterPartitionReassignments', null, acceptMsMax, true, [{ name, partitions: wanted }]),
   )
-  note(`topic ${name}: ${copies} of ${counted(moves.length, 'partition')}; the brokers move the data in the background`)
+  note(changedText(name, count, moves.length))
+  note(
+    `topic ${name}: these partitions are now assigned to fixed nodes; --unassign frees them once all nodes run this release`,
+  )
 }
+
+const replicasText = (count: number) => (count === 1 ? 'one replica' : `${count} replicas`)
+
+const unchangedText = (name: string, count: number) =>
+  `topic ${name}: every partition has ${replicasText(count)} already`
+
+const changedText = (name: string, count: number, partitions: number) =>
+  `topic ${name}: ${replicasText(count)} of ${counted(partitions, 'partition')}; the brokers move the data in the background`
 
 /** Who has a copy keeps it where that goes, leaders before others; new ones go to the nodes that have the fewest of the topic. */
 export function placeCopies(partitions: readonly Placed[], nodes: readonly number[], count: number): Placed[] {

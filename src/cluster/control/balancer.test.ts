@@ -220,6 +220,21 @@ describe('the balancer', () => {
     }
   })
 
+  it('gives a node its share of a topic whose assignments were removed, though no count has changed', () => {
+    const world = new World(3, 12)
+    const { cluster, partitions } = world
+    const { topicId } = partitions[0]!
+    const assignments = partitions.map(({ index }) => ({ partition: index, nodes: [1, 2, 3].map(node) }))
+    cluster.apply({ do: 'assignReplicas', topicId, version: 0, assignments })
+    cluster.start(4)
+    world.run(60_000)
+    assert.deepEqual(world.writers, [12, 0, 0, 0])
+    cluster.apply({ do: 'unassignReplicas', topicId, version: 1 })
+    world.run(30_000)
+    assert.deepEqual(world.writers, [3, 3, 3, 3])
+    assert.ok(loadOf(cluster.metadata.loads, node(4)).copies >= 8)
+  })
+
   it('empties a draining node of a thousand partitions within a second', () => {
     const world = new World(4, 1000)
     world.cluster.apply({ do: 'setNodeState', nodeId: node(2), state: 'draining' })

@@ -270,9 +270,10 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
     const { sign = 0, sinceMs = nowMs } = off.get(nodeId) ?? {}
     return sign !== 0 && nowMs - sinceMs >= steadyMs
   }
-  const counts = nodes
-    .map(nodeId => `${nodeId} ${loadOf(loads, nodeId).writers} ${loadOf(loads, nodeId).copies}`)
-    .join()
+  // A change of a topic, such as the removal of its assignments, may free partitions that the last plan could not move.
+  const versions = [...round.metadata.topics.values()].reduce((sum, { version }) => sum + version, 0)
+  const ofNodes = nodes.map(nodeId => `${nodeId} ${loadOf(loads, nodeId).writers} ${loadOf(loads, nodeId).copies}`)
+  const counts = [versions, ...ofNodes].join()
   const byBytes = isMeasured && (due === 'writers' || writers.some(isLongOff))
   const byCount = due === 'writers' || counts !== settled.counts
   const racks = new Map(writers.map(nodeId => [nodeId, round.metadata.nodes.get(nodeId)?.rack ?? '']))

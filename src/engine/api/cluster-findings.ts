@@ -44,6 +44,7 @@ export interface ClusterNote {
     | 'MIN_INSYNC_ONE'
     | 'QUORUM_IN_ONE_RACK'
     | 'REASSIGNING'
+    | 'UNEVEN_ASSIGNMENTS'
     | 'STORE_FAILING'
     | 'METADATA_LARGE'
   readonly message: string

@@ -38,6 +38,7 @@ export const peerKeys = {
   relayedAppend: 20_055,
   relayedRead: 20_056,
   clientRack: 20_057,
+  replicateTopic: 20_060,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -76,7 +76,9 @@ export interface Storage {
    * in order, when the metadata has them; copies follow by themselves, the leader too where it is not among them.
    */
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]>
-  /** Lets each partition of a topic have so many replicas; where and when is the cluster's to choose. */
+  /** Removes all assignments of a topic. `UNSUPPORTED_VERSION` while a node runs an earlier release. */
+  unassign?(id: TopicId): Promise<ChangeOutcome>
+  /** Lets each partition of a topic have so many replicas; where and when is the cluster's to choose. Another factor removes its assignments. */
   replicate(id: TopicId, factor: number): Promise<ChangeOutcome>
   /** Hands partitions of a topic over to the node named; one outcome each, in order, when it leads. */
   electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]>
@@ -286,6 +288,8 @@ export interface PartitionStore {
   readonly inSyncReplicas: readonly NodeId[]
   /** The replicas that really exist, over all retained segments. */
   readonly redundancy: Redundancy
+  /** The nodes that it was assigned to, the preferred leader first; empty where the cluster chooses. */
+  readonly assignment?: readonly NodeId[]
   /** Of `replicas`, those that come and those that go, while the partition is being moved; null otherwise. */
   readonly move: { readonly adding: readonly NodeId[]; readonly removing: readonly NodeId[] } | null
   /** False where this node leads and does not know yet how far the log reaches. What is asked of offsets is put off. */

@@ -24,6 +24,7 @@ import {
 import { type Drain, drainText } from '../api/departures.ts'
 import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
 import type { ClusterNode, PartitionStore, Storage, Topic } from '../api/storage.ts'
+import { assignmentNotes } from './assignment-notes.ts'
 import { corruptionProblems } from './corruption-report.ts'
 import { isLostRange, lackOf, nothing, offsetsText, whyLacking } from './missing-replicas.ts'
 
@@ -139,6 +140,7 @@ export function viewCluster(
   const ofMembers = storage.health?.findings() ?? { problems: [], notes: [] }
   const drains = naming(storage.health?.departures.drains() ?? [], affectedMax > 0 ? topics : [])
   const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
+  const staying = nodes.filter(node => !drains.some(({ nodeId }) => nodeId === node.nodeId))
   const advice = storage.recovery?.watch.advice ?? null
   const noQuorum: ClusterProblem = {
     code: 'NO_QUORUM',
@@ -167,7 +169,7 @@ export function viewCluster(
     unplacedOpen: survey.unplacedOpen,
     withLostRecords: survey.unreadable.lost,
     problems,
-    notes: [...ofDrains, ...survey.notes(), ...ofMembers.notes],
+    notes: [...ofDrains, ...survey.notes(), ...assignmentNotes(staying, topics, affectedMax), ...ofMembers.notes],
     drains,
     affected: survey.affected,
     lost: survey.lost,

@@ -128,6 +128,10 @@ export class Partition implements PartitionStore {
     return record === null ? wholeHistory(0, []) : this.#state.parts.census.of(record)
   }
 
+  get assignment(): readonly NodeId[] {
+    return this.#state.record?.assignment ?? []
+  }
+
   get move(): PartitionStore['move'] {
     const record = this.#state.record
     return record === null ? null : moveOf(record)

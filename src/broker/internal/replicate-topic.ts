@@ -1,0 +1,62 @@
+/**
+ * The request behind `tidelog topic config --replication-factor` and `--unassign`. Kafka's protocol changes the number of replicas only by
+ * naming nodes, and an assigned partition is never balanced.
+ */
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import type { ChangeOutcome } from '../../engine/api/storage.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { bool, int16, int32, message, nullableString, string } from '../../wire/messages/schema.ts'
+import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import { handler } from '../request/handler.ts'
+import { factorProblem } from '../request/replica-placement.ts'
+
+/** In place of a replication factor. */
+export const keepsFactor = -1
+
+export const replicateTopicApi = peerApi(
+  'ReplicateTopic',
+  message({
+    name: 'ReplicateTopicRequest',
+    ...peerTable('replicateTopic'),
+    body: { name: string, replicationFactor: int32, unassigns: bool },
+  }),
+  message({
+    name: 'ReplicateTopicResponse',
+    ...peerTable('replicateTopic'),
+    /** `hasChanged`: the number of replicas; that removes the assignments too. `assigned`: partitions that had one before the request. */
+    body: { errorCode: int16, errorMessage: nullableString, hasChanged: bool, assigned: int32 },
+  }),
+)
+
+const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
+  errorCode: kafkaErrors[error],
+  errorMessage,
+  hasChanged: false,
+  assigned: 0,
+})
+
+export const replicateTopicHandler = handler({
+  api: replicateTopicApi,
+  async handle({ name, replicationFactor: factor, unassigns }, { parts: { storage, access }, principal }) {
+    const rule = accessRules.alterPartitionReassignments
+    if (!access.check(principal, rule, clusterResource))
+      return refused(rule.refusal, 'this needs an ACL that allows ALTER on the cluster')
+    // Old metadata could make a change look unnecessary.
+    if (!(await storage.catchUp())) return refused('REQUEST_TIMED_OUT', 'the broker cannot reach the controller')
+    const topic = storage.topicByName(name)
+    if (topic === undefined) return refused('UNKNOWN_TOPIC_OR_PARTITION', 'there is no such topic')
+    const isGiven = factor !== keepsFactor
+    const problem = isGiven ? factorProblem(storage, factor) : null
+    if (problem !== null) return refused('INVALID_REPLICATION_FACTOR', problem)
+    const counts = topic.partitions.flatMap(({ assignment = [] }) => (assignment.length > 0 ? [assignment.length] : []))
+    const isNewFactor = isGiven && factor !== topic.replicationFactor
+    // A partition may be assigned to more or fewer nodes than its topic has replicas.
+    const hasChanged = isNewFactor || (isGiven && counts.some(count => count !== factor))
+    let outcome: ChangeOutcome | undefined
+    if (isNewFactor) outcome = await storage.replicate(topic.id, factor)
+    else if (hasChanged || (unassigns && counts.length > 0)) outcome = await storage.unassign?.(topic.id)
+    if (outcome !== undefined && outcome.error !== 'NONE') return refused(outcome.error, outcome.message)
+    return { errorCode: kafkaErrors.NONE, errorMessage: null, hasChanged, assigned: counts.length }
+  },
+  failed: (_request, error) => refused(error, null),
+})
