@@ -70,14 +70,16 @@ describe('--stateless', () => {
 
   it('never empties a directory or takes a store of an ordinary node, and refuses what cannot work', async () => {
     await using at = await site()
-    const [ordinary, first] = await ready(
+    const [ordinary, first, other] = await ready(
       at.spawn('ordinary', '--store', at.pathOf('tiered')),
       at.spawn('first', ...at.stateless()),
+      at.spawn('second', ...at.stateless('other')),
     )
-    await Promise.all([ordinary.stop(), first.stop()])
+    await Promise.all([ordinary.stop(), first.stop(), other.stop()])
     const files = await readdir(ordinary.dataDir)
     await mkdir(at.pathOf('unmounted'))
     await cp(at.pathOf('store'), at.pathOf('both'), { recursive: true })
+    await cp(at.pathOf('other'), at.pathOf('both'), { recursive: true })
     await cp(at.pathOf('tiered'), at.pathOf('both'), { recursive: true })
     for (const [name, flags, sentence] of [
       ['new', ['--stateless'], /add --store URL/],
@@ -87,11 +89,27 @@ describe('--stateless', () => {
       ['first', at.stateless('tiered'), /has no metadata of cluster/],
       ['first', at.stateless('unmounted'), /the folder is gone/],
       ['new', at.stateless('tiered'), /is not stateless/],
-      ['new', at.stateless('both'), /several clusters .* name one/],
+      [
+        'new',
+        at.stateless('both'),
+        /several clusters (?=.*: stateless, last snapshot 2)(?=.*: not stateless).* name one/,
+      ],
     ] as const) {
       assert.match(await refusalOf(at.spawn(name, ...flags)), sentence)
     }
     assert.deepEqual(await readdir(ordinary.dataDir), files)
+  })
+
+  it('takes the stateless cluster of a store in which a start without --stateless has founded another', async () => {
+    await using at = await site()
+    const [first] = await ready(at.spawn('node', ...at.stateless()))
+    await cliAt(first).text(['topic', 'create', 'orders'])
+    await at.wipe(first)
+    const [mistaken] = await ready(at.spawn('node', '--store', at.pathOf('store')))
+    await mistaken.stop()
+    await at.wipe(mistaken)
+    const [again] = await ready(at.spawn('node', ...at.stateless()))
+    assert.match(again.stderr, /back from the store: 1 topic, nothing missing/)
   })
 
   it('stops a standalone node when a second one has started from its store', async () => {

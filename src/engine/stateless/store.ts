@@ -1,15 +1,15 @@
 /** What a stateless node asks of the object store before it has a cluster. */
 import { TidelogError } from '../../base/errors.ts'
-import { type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
+import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { diskless } from '../../cluster/commands.ts'
 import { Metadata } from '../../cluster/metadata.ts'
-import { decodeMetadata, encodeMetadata, toFile } from '../../cluster/snapshot.ts'
+import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
 import { whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { type ClusterId, metadataCopyKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
-import { decodeClusterCopy, encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
-import { isLost } from '../../objects/restore-io.ts'
+import { encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
 import { askAgain } from '../../objects/retry.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { StoredCluster } from './decision.ts'
@@ -30,7 +30,7 @@ export function patientStore(store: ObjectStore, wait: (waitMs: number, why: str
   }
 }
 
-/** Null for an empty store. Of several clusters it takes the one that the operator has `named`, or else that of a running `neighbor`. */
+/** Null for an empty store. Of several clusters it takes the one that the operator has `named`, that of a running `neighbor`, or the only stateless one. */
 export async function findCluster(
   store: ObjectStore,
   named: string | null,
@@ -44,11 +44,11 @@ export async function findCluster(
   }
   if (neighbor !== null && all.includes(neighbor)) return neighbor
   if (all.length < 2) return all[0] ?? null
-  const names = all.map(nameOf)
-  throw new TidelogError(
-    'CONFIG',
-    `the store has several clusters (${names.join(', ')}): name one, as in --restore ${names[0]}`,
-  )
+  const kinds = await Promise.all(all.map(id => kindOf(store, id)))
+  // A start that forgot `--stateless` has founded an ordinary cluster beside this one. One without a valid snapshot may be stateless.
+  const [only, ...more] = kinds.filter(({ snapshot }) => snapshot?.isStateless !== false)
+  if (only?.snapshot != null && more.length === 0) return only.clusterId
+  throw await severalClusters(store, kinds)
 }
 
 export async function storedCluster(store: ObjectStore, clusterId: ClusterId): Promise<StoredCluster> {
@@ -62,15 +62,7 @@ export async function storedCluster(store: ObjectStore, clusterId: ClusterId): P
 
 /** The claim of an era would fence an ordinary cluster, and lose the records that only its disks have. */
 export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId): Promise<void> {
-  for (const { key, size } of (await listMetadata(store, clusterId)).copies.toReversed()) {
-    try {
-      const { bytes } = await store.get(key, { from: 0, length: size })
-      if (decodeMetadata(decodeClusterCopy(bytes, key, clusterId).saved.state).isStateless) return
-      break
-    } catch (error) {
-      if (!isLost(error)) throw error
-    }
-  }
+  if ((await kindOf(store, clusterId)).snapshot?.isStateless === true) return
   throw new TidelogError(
     'CONFIG',
     `cluster ${nameOf(clusterId)} in the object store is not stateless, or has no valid snapshot; choose another --store, or restore it with --restore and without --stateless`,
@@ -94,5 +86,3 @@ export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nod
     false,
   )
 }
-
-const nameOf = (clusterId: ClusterId) => topicIdText(clusterId as TopicId)

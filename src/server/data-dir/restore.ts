@@ -15,6 +15,7 @@ import type { Disk } from '../../io/disk.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import { loadWhole } from '../../log/whole-file.ts'
+import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
 import { askAgain, firstWaitMs } from '../../objects/retry.ts'
@@ -102,18 +103,13 @@ async function restore(parts: RestoreParts): Promise<void> {
 }
 
 /** `given`: the id of one, as `--restore` may name it where the store has several. */
-async function chooseCluster(store: Pick<ObjectStore, 'list'>, given: Settings['restore']): Promise<string> {
+async function chooseCluster(store: ObjectStore, given: Settings['restore']): Promise<string> {
   const found = await clustersIn(store)
-  const nameOf = (id: string) => topicIdText(id as TopicId)
   const wanted = typeof given === 'string' ? found.filter(id => id === given || nameOf(id) === given) : found
   const [first, ...more] = wanted
   if (first === undefined) throw nothingThere(typeof given === 'string' ? `of cluster ${given}` : 'of any cluster')
   if (more.length === 0) return first
-  const names = wanted.map(nameOf)
-  throw new TidelogError(
-    'CONFIG',
-    `the store has several clusters (${names.join(', ')}): name one, as in --restore ${names[0]}`,
-  )
+  throw await severalClusters(store, await Promise.all(wanted.map(id => kindOf(store, id))))
 }
 
 const nothingThere = (whose: string) =>

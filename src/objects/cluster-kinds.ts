@@ -1,0 +1,49 @@
+/** What tells the clusters of one store apart. */
+import { TidelogError } from '../base/errors.ts'
+import { type TopicId, topicIdText } from '../base/ids.ts'
+import { decodeMetadata } from '../cluster/snapshot.ts'
+import { firstEntry, type ObjectStore } from '../io/object-store.ts'
+import type { ClusterId } from './keys.ts'
+import { listMetadata } from './metadata-folder.ts'
+import { decodeClusterCopy } from './metadata-snapshot.ts'
+import { isLost } from './restore-io.ts'
+
+type Reader = Pick<ObjectStore, 'list' | 'get'>
+
+export interface ClusterKind {
+  readonly clusterId: ClusterId
+  /** Its newest valid metadata snapshot; null if it has none. */
+  readonly snapshot: { readonly key: string; readonly isStateless: boolean } | null
+}
+
+export async function kindOf(store: Reader, clusterId: ClusterId): Promise<ClusterKind> {
+  for (const { key, size } of (await listMetadata(store, clusterId)).copies.toReversed()) {
+    try {
+      const { bytes } = await store.get(key, { from: 0, length: size })
+      const { isStateless } = decodeMetadata(decodeClusterCopy(bytes, key, clusterId).saved.state)
+      return { clusterId, snapshot: { key, isStateless } }
+    } catch (error) {
+      if (!isLost(error)) throw error
+    }
+  }
+  return { clusterId, snapshot: null }
+}
+
+/** The refusal of a start that has to choose among these. */
+export async function severalClusters(store: Reader, kinds: readonly ClusterKind[]): Promise<TidelogError> {
+  const described = await Promise.all(kinds.map(kind => kindText(store, kind)))
+  const example = kinds.find(({ snapshot }) => snapshot !== null) ?? (kinds[0] as ClusterKind)
+  return new TidelogError(
+    'CONFIG',
+    `the store has several clusters (${described.join('; ')}): name one, as in --restore ${nameOf(example.clusterId)}, and keep the other options`,
+  )
+}
+
+async function kindText(store: Reader, { clusterId, snapshot }: ClusterKind): Promise<string> {
+  if (snapshot === null) return `${nameOf(clusterId)}: no valid metadata snapshot`
+  const entry = await firstEntry(store, snapshot.key, '')
+  const saved = entry === null ? '' : `, last snapshot ${new Date(entry.changedMs).toISOString()}`
+  return `${nameOf(clusterId)}: ${snapshot.isStateless ? 'stateless' : 'not stateless'}${saved}`
+}
+
+export const nameOf = (clusterId: ClusterId) => topicIdText(clusterId as TopicId)
