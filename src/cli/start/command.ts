@@ -10,6 +10,7 @@ import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
+import { nodeClock } from '../../platform/clock.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Logger } from '../../server/logging/log.ts'
 import type { Doors } from '../../server/open-listeners.ts'
@@ -21,6 +22,7 @@ import { tellMachine } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
 import { countBuffersWithHeap } from './external-memory.ts'
+import { watchStart } from './overdue.ts'
 
 /** Returns the exit code when the broker has stopped. */
 export async function start(flags: ReadonlyMap<string, readonly string[]>): Promise<number> {
@@ -66,7 +68,8 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
       const reopening: Reopening = { discard, onDiscard: discarded.resolve }
       const signal = AbortSignal.any([unwanted.signal, over.signal])
       try {
-        await using server = await Server.open({ settings, log, onFatal, signal, reopening })
+        const opening = Server.open({ settings, log, onFatal, signal, reopening })
+        await using server = await watchStart(opening, stopped, nodeClock, () => giveUpStart(log))
         process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
         keepCompiled()
         await Promise.race([stopped, discarded.promise])
@@ -114,6 +117,12 @@ async function refuse(error: unknown): Promise<number> {
   const whole = isInImage(process.env) && sentence.includes('--insecure-listen') ? sentence + triedOut : sentence
   if (!(await tellMachine(whole))) say(whole)
   return exitCodeOf(error)
+}
+
+/** No client was served yet, and the next start recovers the data directory as it does after a crash. */
+function giveUpStart(log: Logger): never {
+  log.info({ component: 'server' }, 'stopped before it was ready')
+  process.exit(exitCodes.ok)
 }
 
 function failFast(log: Logger, error: unknown): never {

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { describe, it, mock } from 'node:test'
+import { ManualClock } from '../../sim/fakes/clock.ts'
+import { graceMs, watchStart } from './overdue.ts'
+
+function watched() {
+  const [starting, stopped] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()]
+  const [clock, onOverdue] = [new ManualClock(), mock.fn()]
+  return {
+    starting,
+    stopped,
+    clock,
+    onOverdue,
+    result: watchStart(starting.promise, stopped.promise, clock, onOverdue),
+  }
+}
+
+describe('a start that waits', () => {
+  it('may take any time, but only a little after a signal', async () => {
+    const { stopped, clock, onOverdue } = watched()
+    await clock.run(100 * graceMs)
+    stopped.resolve()
+    await clock.run(graceMs - 1)
+    assert.equal(onOverdue.mock.callCount(), 0)
+    await clock.run(1)
+    assert.equal(onOverdue.mock.callCount(), 1)
+  })
+
+  it('does not limit the graceful stop of a broker that became ready', async () => {
+    for (const isSignalFirst of [true, false]) {
+      const { starting, stopped, clock, onOverdue, result } = watched()
+      if (isSignalFirst) stopped.resolve()
+      await clock.run(1)
+      starting.resolve('ready')
+      assert.equal(await result, 'ready')
+      stopped.resolve()
+      await clock.run(2 * graceMs)
+      assert.equal(onOverdue.mock.callCount(), 0)
+    }
+  })
+})
