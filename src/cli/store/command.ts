@@ -11,7 +11,7 @@ The exit code is 1 if the store cannot be used or does not delete, and 78 if it 
 
 const costHelp = `
 The estimate extrapolates the requests and the produced bytes of all brokers since their starts; with --http, of that broker alone.
-The cost of a topic is the storage for its records plus its requests. The journals of diskless topics count for the cluster itself.
+The cost of a topic is the storage for its records plus its requests. Diskless topics share their journals, which have a row of their own.
 The second table has a month of 30 days, and the same load replicated over three zones. Neither includes machines or the traffic of clients.
 The default prices are the list prices of AWS in us-east-1. With --mb-per-second, the load is an assumed one, and no broker is needed.`
 

@@ -89,6 +89,23 @@ async function brokersOf({ brokers }: BrokerFlags): Promise<readonly Address[]> 
   return []
 }
 
+/** The requests that belong to no single topic. One object of a journal has records of many diskless topics. */
+export function sharedRows(
+  others: { readonly requestsPerDay: number; readonly dollarsPerDay: number },
+  requests: readonly { readonly purpose: string; readonly perDay: number; readonly dollarsPerDay: number }[],
+): Row[] {
+  const journals = requests.filter(({ purpose }) => purpose === 'journal')
+  const [perDay, dollars] = [sumOf(journals, 'perDay'), sumOf(journals, 'dollarsPerDay')]
+  const rest = {
+    requests: Math.max(0, others.requestsPerDay - perDay),
+    dollars: Math.max(0, others.dollarsPerDay - dollars),
+  }
+  return [
+    ...(perDay > 0 ? [{ what: 'journals of diskless topics', room: '', requests: perDay, dollars }] : []),
+    { what: 'the cluster itself', room: '', ...rest },
+  ]
+}
+
 async function showMeasured(flags: CostFlags, replicationPrices: string): Promise<void> {
   const { all, missing } = await countsOfCluster(flags)
   // Every node knows what the store has of all partitions.
@@ -136,7 +153,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
     ...topics.map(({ name, bytes, requestsPerDay, dollarsPerDay: dollars }) => {
       return { what: `topic ${name}`, room: bytesText(bytes), requests: requestsPerDay, dollars }
     }),
-    { what: 'the cluster itself', room: '', requests: others.requestsPerDay, dollars: others.dollarsPerDay },
+    ...sharedRows(others, requests),
     { what: 'all', room: '', requests: sumOf(requests, 'perDay'), dollars: dollarsPerDay },
   ]
   const perSecond = (operation: string) =>

@@ -42,6 +42,16 @@ export function yesOption(): Option {
 /** A verb, or one below another, that takes exactly the arguments that it names. */
 export function verb(parent: Command, usage: string, description: string): Command {
   const command = parent.command(usage).description(description).allowExcessArguments(false)
+  const { outputError } = command.configureOutput()
+  command.configureOutput({ outputError: (text, write) => outputError?.(withPairHint(command, text), write) })
   const word = shownWord(command.name())
   return word === null ? command : command.alias(word)
+}
+
+/** `topic config tides retention.ms=1` lacks the option before the pair. */
+function withPairHint({ options, args, registeredArguments }: Command, error: string): string {
+  const option = options.find(({ flags }) => flags.endsWith('<NAME=VALUE>'))
+  const hasPair = args.slice(registeredArguments.length).some(word => word.includes('='))
+  if (option === undefined || !hasPair || !error.includes('too many arguments')) return error
+  return `${error.trimEnd()} Did you mean ${option.long} NAME=VALUE?\n`
 }

@@ -2,6 +2,7 @@
 import { topicIdText } from '../../base/ids.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import type { NodeFacts, Refusal } from '../../wire/peer-handshake.ts'
+import { anyNode } from '../../wire/peer-join.ts'
 
 export interface Refused {
   readonly why: Refusal
@@ -15,7 +16,8 @@ export interface Refused {
 }
 
 export function refusalText({ why, self, peer, where, versions, dialer }: Refused): string {
-  const other = peer === null ? `the peer at ${where}` : `node ${peer.nodeId} at ${where}`
+  const name = peer === null ? 'the peer' : peer.nodeId === anyNode ? 'a joining node' : `node ${peer.nodeId}`
+  const other = `${name} at ${where}`
   switch (why) {
     case 'garbage':
       return `${other} is not a tidelog node: --peers needs the inter-node ports, not the client ports`
@@ -40,7 +42,7 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
     case 'lost disk':
       return peer?.diskId != null && self.lostDisks.includes(peer.diskId)
         ? `${other} is refused: it was removed, or \`tidelog cluster recover\` gave up its data directory; stop that node, or empty its directory and let it join again`
-        : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; if the node is to return, empty the directory and start it with --join and --node-id ${self.nodeId}, and otherwise delete the directory`
+        : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; delete the directory if another node has taken its place as node ${self.nodeId}, or if it is not to return; otherwise empty the directory and start it with --join and --node-id ${self.nodeId}`
     case 'other mode':
       return `of this node and ${other} only one is stateless: start all nodes of a cluster with --stateless, or none`
     case 'not ready':
