@@ -51,6 +51,7 @@ import { withDynamicConfigs } from './dynamic-settings.ts'
 import { skewTexts } from './health/clock-skew.ts'
 import { ClusterNews } from './health/cluster-health.ts'
 import { ShareNews } from './health/share-news.ts'
+import { mustBeStandalone } from './joining/not-standalone.ts'
 import { OpenTopics, reportUnknown } from './open-topics.ts'
 import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
@@ -246,6 +247,7 @@ export class Engine implements Storage, AsyncDisposable {
       settings: { ...nodeSettings, raft: { ...nodeSettings.raft, trailingEntries: 0 } },
     })
     try {
+      await mustBeStandalone(io.disk, identity, engine.raft.membership)
       engine.begin([])
       await Promise.race([engine.whenRegistered.then(() => engine.#whenServing()), engine.#failure.promise])
       await engine.#whenTakenOver()
@@ -558,7 +560,9 @@ export class Engine implements Storage, AsyncDisposable {
     await this.#services.retention.ended()
     // What was acknowledged before its sync is there as well.
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
-    if (isRelaxed && !this.#failed) await this.#disk?.noteStop()
+    // A start that ends before it has registered must not hide the crash before it.
+    const isClean = !this.#failed && (this.node.isRegistered || this.identity.wasStopped)
+    if (isRelaxed && isClean) await this.#disk?.noteStop()
   }
 
   /**

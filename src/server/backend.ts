@@ -12,11 +12,13 @@ import type { BrokerEvent } from '../engine/api/events.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { Engine } from '../engine/engine.ts'
 import type { KnownNodes } from '../engine/joining/known-nodes.ts'
+import { metadataAtStart } from '../engine/recovery/metadata-at-start.ts'
 import type { EngineIo } from '../engine/settings.ts'
 import type { ArchiveEvent } from '../engine/tiering/parts.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
+import { changedOptions } from './changed-options.ts'
 import type { ClusterPlace, PeerLinks } from './cluster.ts'
 import { EventLog } from './logging/event-log.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
@@ -194,6 +196,7 @@ async function openEngine(options: BackendOptions, onEvent: (event: BrokerEvent)
     log.info({ place, ...(cluster === undefined && { topics: engine.topics().length }), tookMs }, 'storage is open')
     if (cluster === undefined) warnOfRelaxedTopics(log, engine)
     if (cluster === undefined) logDynamicConfigs(log, engine)
+    else warnOfChangedOptions(parent, engine, options)
     return engine
   } catch (error) {
     // Only a first start ends like this: any other waits for room.
@@ -202,6 +205,17 @@ async function openEngine(options: BackendOptions, onEvent: (event: BrokerEvent)
     if (error instanceof TidelogError || isFatal(error)) throw error
     throw new TidelogError('DISK_FAILED', `${place}: ${(error as Error).message}`, error)
   }
+}
+
+/** Before the node registers, its log still has the record of its previous start. */
+function warnOfChangedOptions(
+  log: Logger,
+  { node, nodeId, recovery }: Engine,
+  { role, configs }: BackendOptions,
+): void {
+  const { nodes } = node.raft.membership.length > 1 ? recovery.newestMetadata : metadataAtStart(node.log, [])
+  for (const warning of changedOptions(nodes.get(nodeId), { role, rack: configs.settings.rack ?? '' }))
+    log.warn({ component: 'cluster' }, warning)
 }
 
 /** Said at every start: these topics were allowed to lose acknowledged records. */

@@ -42,6 +42,8 @@ export interface ClusterOptions {
   readonly signal: AbortSignal
   /** With `--stateless`: decides what becomes of the data directory. */
   readonly stateless?: Pick<StatelessNode, 'enter'> | undefined
+  /** Rejects where a new node must not become a member after all. Until it registers, the cluster has only reserved its id. */
+  readonly checkAdmission?: (admitted: Admitted) => Promise<void>
 }
 
 /** The other nodes, whatever lies between. */
@@ -138,7 +140,9 @@ async function join(
   const peers = await listen(options, settings.nodeId, { diskId, ...statelessFactsOf(statelessEra, 'empty') })
   try {
     const admitted = await askContacts(contacts, contact => askToJoin(peers, contact, clock), options)
-    return admitted === null ? null : await saveAdmission(disk, random, diskId, admitted, statelessEra)
+    if (admitted === null) return null
+    await options.checkAdmission?.(admitted)
+    return await saveAdmission(disk, random, diskId, admitted, statelessEra)
   } finally {
     await peers.close()
   }

@@ -8,9 +8,11 @@ import { nodeRandom } from '../platform/random.ts'
 import { volumeOf } from '../platform/store/open.ts'
 import { storeText } from '../platform/store/place.ts'
 import { StartCheck } from '../platform/store/start-check.ts'
+import type { Admitted } from '../wire/peer-join.ts'
 import { Backend, type BackendOptions } from './backend.ts'
 import type { ClusterPlace } from './cluster.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
+import { mustShareStore } from './data-dir/store-to-join.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 import type { StatelessNode } from './stateless.ts'
@@ -23,7 +25,18 @@ export async function openCluster(
   stateless: StatelessNode | undefined,
 ): Promise<ClusterPlace | null> {
   const onWait = (until: string | null) => health.waiting(until)
-  const parts = { transport, disk, clock: nodeClock, random: nodeRandom, log, onWait, signal, stateless }
+  const checkAdmission = (admitted: Admitted) => mustShareStore(settings.store, admitted, nodeClock)
+  const parts = {
+    transport,
+    disk,
+    clock: nodeClock,
+    random: nodeRandom,
+    log,
+    onWait,
+    signal,
+    stateless,
+    checkAdmission,
+  }
   if (settings.cluster === null) await stateless?.enterAlone()
   const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...parts })
   if (cluster !== null) opened.defer(() => cluster.peers.close())

@@ -16,6 +16,7 @@ import {
   string,
   struct,
   type Type,
+  tagged,
   uuid,
 } from './messages/schema.ts'
 import { connectionKinds, type PeerFrame, type ReceivedFrame, writePeerFrame } from './peer.ts'
@@ -38,6 +39,8 @@ export interface Admitted {
   readonly nodeId: NodeId
   /** The other nodes. */
   readonly nodes: readonly PeerAddress[]
+  /** The cluster's object store; left out or '' for none. */
+  readonly storeUrl?: string
 }
 
 /** `wait`: ask again. `unreachable`: the node was dialled back in vain. `refused`: asking again changes nothing. */
@@ -52,7 +55,7 @@ const nodes = array(struct({ nodeId, host: string, port: int32 }))
 const joinTable = message({
   name: 'JoinResponse',
   ...forEver,
-  body: { outcome: int8, why: string, clusterId: uuid, nodeId, nodes },
+  body: { outcome: int8, why: string, clusterId: uuid, nodeId, nodes, storeUrl: tagged(0, 0, string, '') },
 })
 const addressesTable = message({ name: 'PeerAddresses', ...forEver, body: { nodes } })
 

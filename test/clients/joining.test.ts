@@ -1,8 +1,10 @@
 /** Real processes join a running cluster with `--join`, replace a node, and return at other addresses. */
 import assert from 'node:assert/strict'
-import { writeFile } from 'node:fs/promises'
+import { readdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { loadIdentity } from '../../src/cluster/identity.ts'
+import { nodeDisk } from '../../src/platform/disk/disk.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { TestAuthority, tlsFlags } from '../support/certificates.ts'
 import { Cli } from '../support/cli.ts'
@@ -93,6 +95,70 @@ describe('--join', () => {
     )
   })
 
+  it("refuses a node without the cluster's store before it becomes a member", async () => {
+    await using at = await site()
+    const [a, b] = await ports()
+    const store = join(at.path, 'store')
+    const first = await at.start('first', a, ['--store', store])
+    await eventually(waitMs, 'a snapshot in the store', async () =>
+      (await readdir(store, { recursive: true })).some(path => /^[0-9a-f]{32}\/m\/./.test(path)),
+    )
+    assert.match(await refusalOf(at.spawn('second', b, via(a))), /cannot join the cluster: .* add --store '.*store'/)
+    const mistyped = at.spawn('second', b, [...via(a), '--store', join(at.path, 'stor')])
+    assert.match(await refusalOf(mistyped), /stor has none of its data; correct --store/)
+    assert.match(await healthy(first), /^healthy +1 node,/)
+
+    await symlink(store, join(at.path, 'mounted'))
+    const second = await at.start('second', b, [...via(a), '--store', join(at.path, 'mounted')])
+    await second.logs(/joined as node 2/)
+  })
+
+  it('refuses a member that is started without its cluster options, until the cluster is one node again', async () => {
+    await using at = await site()
+    const [a, b] = await ports()
+    const bare = (name: string) => Tidelog.spawn({ dataDir: join(at.path, name) })
+    const alone = await at.start('first', a)
+    await new Cli(alone.address).text(['topic', 'create', 'tides', '--config', 'tidelog.flush=relaxed'])
+    await alone.stop()
+    const nodes = [await at.start('first', a), await at.start('second', b, via(a))]
+    await Promise.all(nodes.map(node => node.kill()))
+    {
+      await using founder = bare('first')
+      await using joined = bare('second')
+      assert.match(
+        await refusalOf(founder),
+        /node 1 of a cluster with node 2, .* --peer-port with --cluster-secret-file/,
+      )
+      assert.match(
+        await refusalOf(joined),
+        new RegExp(`node 2 of a cluster with node 1, .* --join \\S+:${a} or --peers`),
+      )
+      assert.doesNotMatch(founder.stderr + joined.stderr, /cluster recover/)
+      const identity = await loadIdentity(nodeDisk(founder.dataDir))
+      assert.equal(identity?.wasStopped, false, 'a refused start does not make a crash a graceful stop')
+    }
+
+    const [first, second] = await Promise.all([at.start('first', a), at.start('second', b, via(a))])
+    await new Cli(first.address).text(['cluster', 'drain', '2', '--wait'])
+    await new Cli(first.address).text(['cluster', 'remove', '2'])
+    await second.ended(waitMs)
+    await first.stop()
+    await using last = bare('first')
+    await last.ready()
+  })
+
+  it('warns of a restart that forgets --roles and --rack', async () => {
+    await using at = await site()
+    const [a, b] = await ports()
+    await at.start('first', a)
+    const second = await at.start('second', b, [...via(a), '--roles', 'broker', '--rack', 'r2'])
+    assert.doesNotMatch(second.stderr, /of this node change/)
+    await second.stop()
+    const again = await at.start('second', b, via(a))
+    await again.logs(/the roles of this node change from broker to broker,storage/)
+    await again.logs(/the rack of this node changes from 'r2' to none/)
+  })
+
   it('works with TLS and host names, and refuses a certificate for another host', async () => {
     await using at = await site()
     const [a, b, c] = await ports()
@@ -121,6 +187,7 @@ describe('--join', () => {
     const unreachable = at.spawn('unreachable', d, [...via(a), '--peer-advertise', `localhost:${e}`])
     const wrongSecret = ['--cluster-secret-file', join(at.path, 'other')]
     assert.match(await refusalOf(at.spawn('early', b, [...via(a), ...wrongSecret])), /has another cluster secret/)
+    await first.logs(/a joining node at \S+ has another cluster secret/)
     assert.match(await refusalOf(at.spawn('foreign', c, via(a))), /this data directory belongs to another cluster/)
     assert.match(await refusalOf(at.spawn('early', b, [...via(a), '--node-id', '1'])), /node 1 is running/)
     assert.match(

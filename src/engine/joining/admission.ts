@@ -47,7 +47,8 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   // The next request says why, if the reason lasts.
   if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }
   const nodeId = outcome.value as NodeId
-  return { is: 'admitted', clusterId, nodeId, nodes: known().filter(other => other.nodeId !== nodeId) }
+  const nodes = known().filter(other => other.nodeId !== nodeId)
+  return { is: 'admitted', clusterId, nodeId, nodes, storeUrl: node.metadata.storeUrl }
 }
 
 /** A node that has just died counts as up until its lease is over. */

@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { changedOptions } from './changed-options.ts'
+
+describe('the roles and the rack at a restart', () => {
+  it('are not mentioned for a new node, or where they stay', () => {
+    assert.deepEqual(changedOptions(undefined, { role: 'broker', rack: 'a' }), [])
+    assert.deepEqual(changedOptions({ rack: 'a' }, { role: 'both', rack: 'a' }), [])
+  })
+
+  it('are named with their old and new values', () => {
+    const [roles, rack] = changedOptions({ role: 'broker', rack: 'a' }, { rack: '' })
+    assert.match(roles ?? '', /from broker to broker,storage, so it now receives replicas; .* --roles broker$/)
+    assert.match(rack ?? '', /from 'a' to none, .* with --rack a$/)
+    assert.match(changedOptions({ rack: '' }, { rack: 'b' }).join(), /from none to 'b', .* without --rack$/)
+  })
+})

@@ -1,0 +1,32 @@
+/** A restart may change a node's roles and rack. An option that was only forgotten does the same, so the change is logged. */
+import type { NodeRole } from '../cluster/record-tables.ts'
+
+interface Placement {
+  /** Left out for both. */
+  readonly role?: NodeRole | undefined
+  /** '' for none. */
+  readonly rack: string
+}
+
+/** `before`: the node's record in the metadata; undefined for a new node. */
+export function changedOptions(before: Placement | undefined, now: Placement): string[] {
+  if (before === undefined) return []
+  const warnings: string[] = []
+  const [old, roles] = [rolesText(before), rolesText(now)]
+  if (old !== roles) {
+    const effect = before.role === 'broker' ? ', so it now receives replicas' : ''
+    warnings.push(
+      `the roles of this node change from ${old} to ${roles}${effect}; if that is not intended, restart it with --roles ${old}`,
+    )
+  }
+  if (before.rack !== now.rack) {
+    const undo = before.rack === '' ? 'without --rack' : `with --rack ${before.rack}`
+    warnings.push(
+      `the rack of this node changes from ${rackText(before)} to ${rackText(now)}, so replicas may move; if that is not intended, restart it ${undo}`,
+    )
+  }
+  return warnings
+}
+
+const rolesText = ({ role = 'both' }: Placement) => (role === 'both' ? 'broker,storage' : role)
+const rackText = ({ rack }: Placement) => (rack === '' ? 'none' : `'${rack}'`)

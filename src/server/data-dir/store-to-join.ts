@@ -1,0 +1,42 @@
+/** A new node compares its `--store` with the cluster's before it registers: a member that cannot start leaves the cluster degraded. */
+import { TidelogError } from '../../base/errors.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { listMetadata } from '../../objects/metadata-folder.ts'
+import { openStore } from '../../platform/store/open.ts'
+import { type StorePlace, storeText } from '../../platform/store/place.ts'
+import type { Admitted } from '../../wire/peer-join.ts'
+
+/** A cluster records its store a moment before it puts its first snapshot there. */
+const attemptsMax = 4
+const pauseMs = 1000
+
+/** Throws `CONFIG`. Another URL than the cluster's may name the same store, as a volume that is mounted at another path does. */
+export async function mustShareStore(place: StorePlace | null, admitted: Admitted, clock: Clock): Promise<void> {
+  const { clusterId, storeUrl = '' } = admitted
+  if (storeUrl === '') return
+  const refusal = (advice: string) =>
+    new TidelogError('CONFIG', `this node cannot join the cluster: it uses the object store ${storeUrl}${advice}`)
+  if (place === null) throw refusal(`; add --store '${storeUrl}', or --store off if it no longer does`)
+  if (storeText(place) === storeUrl) return
+  const store = await openStore(place, process.env, { isKnown: true })
+  if (store === null) return
+  try {
+    for (let attempt = 1; await lacksCluster(store, clusterId); attempt++) {
+      if (attempt === attemptsMax) throw refusal(`, and ${storeText(place)} has none of its data; correct --store`)
+      await sleep(clock, pauseMs)
+    }
+  } finally {
+    await store.close()
+  }
+}
+
+/** False also where the store does not tell: the check at every first start reports that. */
+async function lacksCluster(store: ObjectStore, clusterId: string): Promise<boolean> {
+  try {
+    return (await listMetadata(store, clusterId)).copies.length === 0
+  } catch (error) {
+    if (!isStoreError(error)) throw error
+    return error.code === 'STORE_UNFIT'
+  }
+}
