@@ -408,7 +408,7 @@ export const mutants: readonly Mutant[] = [
     name: 'files go before a copy of the metadata in the store says that it has them',
     scenario: 'archive',
     seedsMax: 40,
-    bug: edit('engine/tiering/local-retention.ts', 'this.#copies.saysArchived(id, segment.id),', 'true,'),
+    bug: edit('engine/tiering/local-retention.ts', 'this.#copies.saysArchived(id, one.id)', 'true'),
   },
   {
     name: 'objects are deleted that a copy of the metadata names',
