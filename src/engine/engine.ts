@@ -580,7 +580,7 @@ export class Engine implements Storage, AsyncDisposable {
   /** Saves the metadata, so that the journal no longer needs the entries of its Raft log. */
   async saveMetadata(): Promise<void> {
     if (this.#node === null || this.#raft === null) return
-    await this.#node.saveSnapshotInSteps()
+    await this.#node.saveSnapshot()
     await this.#raft.whenSaved()
   }
 

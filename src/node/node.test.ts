@@ -115,7 +115,7 @@ describe('a node by itself', () => {
 
   it('goes on behind its snapshot', async () => {
     const lone = await withTopic(new LoneNode().start())
-    const index = lone.node.saveSnapshot()
+    const index = await lone.node.saveSnapshot()
     lone.settle()
     assert.equal(index, lone.node.applied)
     assert.equal(lone.image.entries.length, 0)
@@ -184,7 +184,7 @@ describe('a node without a quorum', () => {
 
   it('says so in time, and goes on answering what it knows', async () => {
     const before = await withTopic(new LoneNode().start())
-    before.node.saveSnapshot()
+    await before.node.saveSnapshot()
     const { image } = before.settle()
     const snapshot = image.snapshot as Snapshot
     image.snapshot = { ...snapshot, membership: start.initialMembership }

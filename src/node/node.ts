@@ -398,14 +398,8 @@ export class Node implements NodeView {
     })
   }
 
-  /** Saves all that is applied as a snapshot, so that the log may forget; the index up to which it stands. */
-  saveSnapshot(): LogIndex {
-    this.#enter(() => this.#raft.saveSnapshot())
-    return this.#raft.snapshotIndex as LogIndex
-  }
-
-  /** The same without holding the event loop for all of a large state. */
-  async saveSnapshotInSteps(): Promise<LogIndex> {
+  /** Saves all that is applied as a snapshot, so that the log may forget. A large state takes several turns. Returns its index. */
+  async saveSnapshot(): Promise<LogIndex> {
     const { metadata, applied } = this
     if (applied > this.#raft.snapshotIndex && !this.#isOver) {
       const data = await inTurns(this.ports.clock, encodeMetadataInSteps(metadata))
