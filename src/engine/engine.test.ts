@@ -146,6 +146,37 @@ test('a partition whose newest records may be lost takes no others, until somebo
   await last.close()
 })
 
+test('a start whose journal has lost the seal of a segment says so, and goes on when somebody accepts that', async () => {
+  const disk = new MemoryDisk()
+  const engine = await open(disk)
+  await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
+  const partition = engine.topicByName('t')!.partitions[0]!
+  accepted(await partition.append(batch('kept'), -1))
+  const file = disk.files.walk('journal').find(path => disk.files.peek(path).includes('kept-0')) as string
+  await engine.seal(partition.topicId, 0)
+  const isSealed = () => disk.files.walk('topics').some(path => path.endsWith('.seal'))
+  while (!isSealed()) await new Promise(resolve => setTimeout(resolve, 2))
+  const damaged = new MemoryDisk()
+  for (const path of disk.files.walk()) {
+    const folders = path.split('/').slice(0, -1)
+    for (const i of folders.keys()) await damaged.makeDirectory(folders.slice(0, i + 1).join('/'))
+    const bytes = Buffer.from(disk.files.peek(path))
+    // Everything behind the record is gone.
+    if (path === file) bytes.fill(0, bytes.indexOf('TGRP', bytes.indexOf('kept-0')))
+    damaged.files.poke(path, bytes)
+  }
+  await engine.close()
+
+  for (let starts = 0; starts < 2; starts++)
+    await assert.rejects(open(damaged), { code: 'CORRUPT', message: /t-0.*--accept-data-loss/ })
+  const { log, ...rest } = settings()
+  const last = await open(damaged, { ...rest, log: { ...log, acceptDataLoss: true } })
+  const after = last.topicByName('t')!.partitions[0]!
+  assert.equal(accepted(await after.append(batch('x'), -1)), 1)
+  assert.match(await readAll(after), /kept-0.*x-0/s)
+  await last.close()
+})
+
 test('an old identity is refused at every start, however often it is tried', async () => {
   const disk = new MemoryDisk()
   await (await open(disk)).close()

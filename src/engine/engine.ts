@@ -57,7 +57,7 @@ import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
 import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
-import { newLife, noteSegmentId } from './recovery/new-generation.ts'
+import { afterLostSeal, newLife, noteSegmentId } from './recovery/new-generation.ts'
 import { Recovery } from './recovery/recovery.ts'
 import { RestoredNode } from './recovery/restored-node.ts'
 import { Services } from './services.ts'
@@ -282,7 +282,7 @@ export class Engine implements Storage, AsyncDisposable {
 
   /** Stored partitions have no leader until their journal is taken over. A store that is away holds up the other topics no longer than this. */
   async #whenTakenOver(): Promise<void> {
-    const waiting = this.#topics.all().flatMap(topic => topic.partitions.filter(one => !one.isReady))
+    const waiting = this.#topics.all().flatMap(topic => topic.partitions.filter(one => one.isStored && !one.isReady))
     if (waiting.length > 0)
       await within(this.#io.clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))
   }
@@ -594,8 +594,21 @@ export class Engine implements Storage, AsyncDisposable {
 
   #onRegistered(): void {
     this.#follow(null)
+    const onDisk = ({ topicId, index }: { topicId: TopicId; index: number }) =>
+      this.#topics.byId(topicId)?.partitions[index]?.log.copies ?? []
+    const identity = !this.node.isAlone
+      ? this.identity
+      : afterLostSeal(this.identity, {
+          metadata: this.node.metadata,
+          isSealedOnDisk: (id, segment) => onDisk(id).some(copy => copy.id === segment && copy.end !== null),
+          acceptDataLoss: this.#settings.log.acceptDataLoss,
+        })
+    if (identity instanceof TidelogError) {
+      this.#registered.reject(identity)
+      return
+    }
     const begun = newLife({
-      identity: this.identity,
+      identity,
       mayHaveLost: this.#store.raftMayBeDamaged,
       report: event => this.#hooks.report(event),
       clock: this.#io.clock,

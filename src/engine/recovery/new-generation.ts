@@ -4,8 +4,9 @@
  * One whose journal is damaged does not: that would end the segments whose newest records may be lost, and they take no others until somebody
  * accepts that.
  */
-import { isPassing } from '../../base/errors.ts'
-import type { NodeId, TopicId } from '../../base/ids.ts'
+import { isPassing, TidelogError } from '../../base/errors.ts'
+import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
+import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { goesOn, type NodeIdentity, sameEra, saveIdentity } from '../../cluster/identity.ts'
 import { hasBegunSince, lifeFrom, requestOfLife } from '../../cluster/lives.ts'
@@ -47,6 +48,34 @@ export async function noteSegmentId(
   if (identity.newLife === goesOn || identity.segmentIdBefore >= 0) return identity
   const segmentIdBefore = metadataAtStart(restored, []).nextSegmentId
   return store.whenRoom(() => saveIdentity(store.io.disk, { ...identity, segmentIdBefore }))
+}
+
+/**
+ * A standalone broker whose journal has lost the seal of a segment: its files are newer than its metadata, so nobody would ever write
+ * that partition, and later ids may have been given out. It goes on like a restored backup, once somebody accepts the loss.
+ */
+export function afterLostSeal(
+  identity: NewLifeParts['identity'],
+  { metadata, isSealedOnDisk, acceptDataLoss }: LostSealParts,
+): NewLifeParts['identity'] | TidelogError {
+  if (identity.newLife !== goesOn) return identity
+  const lost = metadata.allPartitions().find(id => {
+    const last = metadata.partition(id)?.chain.at(-1)
+    return last?.state === 'open' && isSealedOnDisk(id, last.id)
+  })
+  if (lost === undefined) return identity
+  if (acceptDataLoss) return { ...identity, newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
+  const name = `${metadata.topics.get(lost.topicId)?.name}-${lost.index}`
+  return new TidelogError(
+    'CORRUPT',
+    `the journal has lost the newest changes of the metadata: partition ${name} has a sealed segment that is not recorded. Restore a backup, or start with --accept-data-loss to go on without those changes and the records that followed them`,
+  )
+}
+
+interface LostSealParts {
+  readonly metadata: Metadata
+  readonly isSealedOnDisk: (partition: PartitionId, segment: SegmentId) => boolean
+  readonly acceptDataLoss: boolean
 }
 
 /** Null: this start goes on in the life that there is. */

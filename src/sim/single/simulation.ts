@@ -132,6 +132,7 @@ export class Simulation {
     workload.setDoors(false)
     const failures = world.counts.get('refused starts') ?? 0
     if (!(await world.start())) {
+      if (world.counts.has('starts that hang')) throw new EndOfStory('the node does not open')
       const refused = (world.counts.get('refused starts') ?? 0) > failures
       const isWell = world.faults.length === 0 && world.files.freeBytes > plentyBytes
       this.#failedStarts = refused && isWell ? this.#failedStarts + 1 : 0

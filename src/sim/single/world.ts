@@ -219,7 +219,10 @@ export class World {
     )
     const settled = () => live.node !== null || failure !== null || !live.alive
     const inTime = await this.scheduler.run(openLimitMs, settled)
-    if (!inTime) this.broken('stuck', 'the node does not open')
+    if (!inTime) {
+      this.count('starts that hang')
+      this.broken('stuck', 'the node does not open')
+    }
     if (live.node !== null && live.alive) {
       this.record({ type: 'up', acceptsDataLoss: this.acceptsDataLoss })
       this.count('starts')
