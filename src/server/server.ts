@@ -7,7 +7,7 @@ import { Opened } from '../base/opened.ts'
 import type { Broker } from '../broker/broker.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
-import { nodeClock } from '../platform/clock.ts'
+import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
@@ -112,8 +112,11 @@ export class Server implements AsyncDisposable {
     const authenticator = openUsers(() => engine.backend.engine.security, startup)
     // A start that is refused for this reason leaves the store untouched.
     if (cluster === null && !namesUsers(settings)) mustKnowClients(settings, authenticator)
-    await engine.checkStore('recovered')
-    if (cluster === null) await settleUsers(startup, engine, authenticator)
+    // Both wait for timers, and no listener may be open yet.
+    await whileAlive(async () => {
+      await engine.checkStore('recovered')
+      if (cluster === null) await settleUsers(startup, engine, authenticator)
+    })
 
     listeners = await openListeners(startup, {
       http,
@@ -232,7 +235,7 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
 
 /**
  * Creates the users that the settings name. It must follow `checkStore`: with diskless topics a change of users waits until the store has it,
- * and nothing is copied to the store before that check.
+ * and nothing is copied to a new store before that check.
  */
 async function settleUsers(
   { settings, log }: Startup,

@@ -12,6 +12,7 @@ import { type ArchivedRange, isStored, type PartitionId, writtenAs } from '../..
 import type { Timer } from '../../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import type { ProducerState } from '../../log/producers.ts'
+import { livesInStore } from '../../node/stored-metadata.ts'
 import { isOfObject, loadParts } from '../../objects/directory.ts'
 import { firstMendingNumber, type ObjectName, partitionObjectKey } from '../../objects/keys.ts'
 import { type ArchiveDamage, ArchiveReader } from '../../objects/object-reader.ts'
@@ -215,7 +216,10 @@ export class Archive {
   async start(serving: Promise<void>, tried: Promise<void> | undefined): Promise<void> {
     const served = serving.then(() => 'served')
     await within(this.#options.clock, servingMsMax, served)
-    if (tried !== undefined) await tried
+    // The check decides only about a store that is new to the cluster. A start waits for takeovers, and those wait for the metadata's log.
+    const { metadata } = this.#options.node()
+    const isNeeded = metadata.storeUrl === this.#options.storeUrl && livesInStore(metadata)
+    if (tried !== undefined && !isNeeded) await tried
     if (this.#life.isOver) return
     this.copies.start()
     for (const task of this.#tasks) this.#look(task)
