@@ -17,6 +17,7 @@ const readMsMax = 60_000
 /** One application, by the name that the test gives it. All of them are in the group `billing`. */
 const programs = new Map<string, Program>()
 const processed = new Set<string>()
+let readings = 0
 const programOf = (name: string) => programs.get(name) ?? assert.fail(`there is no program ${name}`)
 
 const actions = {
@@ -67,7 +68,7 @@ const actions = {
   /** A new group finds every record that the programs have read. */
   async readAgain(config: KafkaConfig): Promise<void> {
     const again = new Set<string>()
-    const reader = await Program.start({ config, topic, group: 'audit', processed: again })
+    const reader = await Program.start({ config, topic, group: `audit-${++readings}`, processed: again })
     await eventually(readMsMax, 'reading every record again', () => [...processed].every(value => again.has(value)))
     await reader.stop()
   },
