@@ -117,7 +117,9 @@ describe('--join', () => {
     await using at = await site()
     const [a, b] = await ports()
     const bare = (name: string) => Tidelog.spawn({ dataDir: join(at.path, name) })
-    const alone = await at.start('first', a)
+    // Its stop saves a snapshot, from which later starts know the relaxed topic before they have a controller.
+    await using alone = bare('first')
+    await alone.ready()
     await new Cli(alone.address).text(['topic', 'create', 'tides', '--config', 'tidelog.flush=relaxed'])
     await alone.stop()
     const nodes = [await at.start('first', a), await at.start('second', b, via(a))]
