@@ -30,6 +30,8 @@ import { settingsOf, takingTime } from '../single/node.ts'
 import type { NodeTuning } from '../single/tuning.ts'
 import { inFull } from '../single/world.ts'
 
+const restartMs = 1000
+
 export interface MachineParts {
   readonly nodeId: NodeId
   readonly scheduler: Scheduler
@@ -183,7 +185,12 @@ export class Machine {
     this.#life = life
     scheduler.note('starts', `node ${this.nodeId}`, 0, 0)
     this.#open(life, discard).catch(error => {
-      if (!life.isOver && !this.mayBeRefused) onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
+      if (life.isOver) return
+      if (error?.cause?.code === 'STORE_DENIED') {
+        // A stateless node exits when the store denies it access. Its supervisor starts it again.
+        this.kill()
+        scheduler.after(restartMs, () => this.#lives === life.number && this.start())
+      } else if (!this.mayBeRefused) onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
     })
   }
 

@@ -214,6 +214,8 @@ export const nodesMutants: readonly NodesMutant[] = [
         find: 'if (isUp && node.diskId === noDisk) return refused(',
         replace: 'if (isUp && node.diskId === noDisk) refused(',
       },
+      // Its state alone keeps work away from it.
+      { file: 'src/cluster/losses.ts', find: "state: 'lost', diskId: noDisk", replace: 'diskId: noDisk' },
     ],
   },
   {
