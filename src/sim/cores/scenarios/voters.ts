@@ -165,6 +165,8 @@ const grows = story(
     const { id } = stage.open
     stage.roll()
     stage.untilGoesOn(id)
+    // Until then the leader may rightly begin to make three voters.
+    stage.until('the second node is down', () => cluster.witness.reference.nodes.get(second)?.isUp === false)
     cluster.add()
     stage.wait(1000)
     expectVoters(stage, 1)
