@@ -125,7 +125,7 @@ async function produceMany(fields: Fields<'produceMany'>): Promise<Ok<'produceMa
       partition: (from + i) % partitions,
       value: bulkValue(from + i, valueBytes),
     }))
-    await sender.send({ topic, acks: -1, timeout: giveUpMs, compression: codecTypes[codec], messages })
+    await sendByPartition(sender, { topic, acks: -1, timeout: giveUpMs, compression: codecTypes[codec], messages })
     acknowledged += size
   }
   return { acknowledged }

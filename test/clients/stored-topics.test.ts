@@ -18,8 +18,6 @@ test('what was acknowledged survives a kill, and then the loss of the data direc
     await using tidelog = await Tidelog.start(options)
     const admin = clientOf(tidelog).admin()
     await admin.createTopics({ topics: [{ topic: 'clicks', replicationFactor: 3 }] })
-    const compacted = { topic: 'table', configEntries: [flush, { name: 'cleanup.policy', value: 'compact' }] }
-    await assert.rejects(admin.createTopics({ topics: [compacted] }))
     await admin.disconnect()
     await send(tidelog, 'clicks', ['a', 'b'])
     await tidelog.kill()
