@@ -211,7 +211,7 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   )
   if (original !== undefined) return { kind: 'duplicate', of: original }
   const known = newestBatch(state)
-  if (known === undefined || (isLost(last) && isBehind(header.baseSequence, known))) return append
+  if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
   // Also what lies behind: clients take DUPLICATE_SEQUENCE_NUMBER for success, and nobody knows here whether it was stored.
@@ -222,8 +222,8 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
 }
 
 /** Half of all sequences count as later ones, since they start over. */
-function isBehind(sequence: number, { lastSequence }: ProducerBatch): boolean {
-  return sequenceAfter(sequence, sequenceCount - lastSequence - 1) < sequenceCount / 2
+export function isLaterSequence(sequence: number, than: number): boolean {
+  return sequenceAfter(sequence, sequenceCount - than - 1) < sequenceCount / 2
 }
 
 function notFromZero({ producerId, baseSequence }: Sequenced): Verdict {

@@ -9,6 +9,7 @@
 import { NewestMap } from '../../base/newest-map.ts'
 import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
@@ -157,7 +158,7 @@ export class ProduceOrder {
     }
     const fence = this.#sequenced.get(keyOf(place))
     if (fence === undefined || !stands(fence)) return null
-    if (header.baseSequence <= fence.sequence) {
+    if (!isLaterSequence(header.baseSequence, fence.sequence)) {
       fence.last = place.number - 1
       return null
     }
@@ -184,7 +185,7 @@ export class ProduceOrder {
     const before = this.#sequenced.get(key)
     if (before !== undefined && place.number <= before.last) {
       before.first = Math.min(before.first, place.number)
-      before.sequence = Math.max(before.sequence, baseSequence)
+      if (isLaterSequence(baseSequence, before.sequence)) before.sequence = baseSequence
       return
     }
     // Batches behind an earlier refusal may still be under way.
@@ -219,7 +220,7 @@ export class ProduceOrder {
     const fence = this.#sequenced.size === 0 ? undefined : this.#sequenced.get(keyOf(place))
     const isCovered = fence !== undefined && covers(fence, place)
     if (outcome.error === 'NONE') {
-      if (isCovered && stands(fence) && (place.header as BatchHeader).baseSequence > fence.sequence)
+      if (isCovered && stands(fence) && isLaterSequence((place.header as BatchHeader).baseSequence, fence.sequence))
         fence.last = place.number
       return outcome
     }

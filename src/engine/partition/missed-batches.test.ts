@@ -65,3 +65,12 @@ test('a marker is not missed, and takes the place of nothing that is', () => {
   assert.equal(missed.isAfterMissed(batch(-1), at(3)), false)
   assert.equal(missed.isAfterMissed(batch(14), at(4)), true)
 })
+
+test('sequences that have started over are later than those before', () => {
+  const missed = new MissedBatches()
+  const nearEnd = 2 ** 31 - 8
+  missed.note(batch(nearEnd), at(0))
+  missed.note(batch(9), at(0))
+  assert.equal(missed.isAfterMissed(batch(9), at(10)), true)
+  assert.equal(missed.isAfterMissed(batch(nearEnd), at(20)), false)
+})

@@ -5,6 +5,7 @@
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
+import { isLaterSequence } from '../../log/producers.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
 interface Missed extends Moment {
@@ -43,7 +44,8 @@ export class MissedBatches {
   note({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): void {
     if (producerId < 0 || baseSequence < 0) return
     const known = this.#missed.get(producerId)
-    if (known?.epoch === producerEpoch && known.sequence < baseSequence && isWaitedFor(known, at)) return
+    if (known?.epoch === producerEpoch && isLaterSequence(baseSequence, known.sequence) && isWaitedFor(known, at))
+      return
     this.#missed.set(producerId, { epoch: producerEpoch, sequence: baseSequence, ...at })
   }
 
@@ -51,7 +53,8 @@ export class MissedBatches {
   isAfterMissed({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): boolean {
     const missed = baseSequence < 0 ? undefined : this.#missed.get(producerId)
     if (missed === undefined) return false
-    if (missed.epoch === producerEpoch && baseSequence > missed.sequence && isWaitedFor(missed, at)) return true
+    if (missed.epoch === producerEpoch && isLaterSequence(baseSequence, missed.sequence) && isWaitedFor(missed, at))
+      return true
     this.#missed.delete(producerId)
     return false
   }
