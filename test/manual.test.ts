@@ -110,14 +110,20 @@ describe('the manual names only what exists', () => {
     /** Client configs, and names that only look like configs. */
     const others = new Set([
       'auto.offset.reset',
+      'batch.size',
       'bootstrap.servers',
+      'buffer.memory',
       'check.crcs',
+      'client.id',
       'client.rack',
       'enable.idempotence',
       'exactly.once.source.support',
       'group.instance.id',
       'group.protocol',
+      'linger.ms',
+      'max.partition.fetch.bytes',
       'max.poll.interval.ms',
+      'max.request.size',
       'sasl.mechanism',
       'sasl.password',
       'sasl.username',
@@ -152,6 +158,8 @@ describe('the manual names only what exists', () => {
 
   it('metrics', () => {
     const metrics = new Set([...nodeMetrics, ...exporterMetrics].map(({ name }) => name))
+    // It only looks like one: clients put it into their ids.
+    metrics.add('tidelog_zone')
     const exists = (name: string) => metrics.has(name.replace(/_(?:bucket|count|sum)$/, '')) || metrics.has(name)
     assert.deepEqual(unknownNames(/\b(?:tidelog|kafka_(?:consumergroup|topic|broker))_[a-z_]*[a-z]\b/g, exists), [])
   })
