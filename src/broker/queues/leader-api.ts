@@ -1,0 +1,66 @@
+/**
+ * The queues of the partitions that this node leads, as ShareFetch and ShareAcknowledge use them. The caller has authorized the
+ * request and keeps the share sessions.
+ */
+import type { Offset, TopicId } from '../../base/ids.ts'
+import type { Rope } from '../../base/rope.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+
+export interface LeaderQueues {
+  /**
+   * Locks records for a member, in the order of `partitions` until a limit is reached. Waits up to `waitMs` while no partition has
+   * records or an error. One result for each partition, in order. Nothing stays locked if the signal aborts.
+   */
+  acquire(request: AcquireRequest): Promise<readonly Acquired[]>
+  /**
+   * Applies all ranges or none before it returns, and resolves when they are durable. Calls of one event loop iteration share a
+   * write.
+   */
+  acknowledge(member: Member, partition: QueuePartition, ranges: readonly AcknowledgedRange[]): Promise<KafkaErrorName>
+  /** Frees a member's locks without backoff, when its share session ends. */
+  releaseMember(member: Member): void
+  /** The group's lock duration. */
+  lockMs(groupId: string): number
+}
+
+export interface Member {
+  readonly groupId: string
+  readonly memberId: string
+}
+
+export interface QueuePartition {
+  readonly topicId: TopicId
+  readonly partition: number
+}
+
+export interface AcquireRequest extends Member {
+  readonly partitions: readonly QueuePartition[]
+  readonly recordsMax: number
+  /** Never more than `recordsMax` (KIP-1206). Otherwise the last batch is acquired to its end. */
+  readonly isRecordLimit: boolean
+  /** The first batch comes however large it is. */
+  readonly bytesMax: number
+  readonly waitMs: number
+  readonly signal: AbortSignal
+}
+
+export interface Acquired {
+  readonly error: KafkaErrorName
+  /** Batches that hold every acquired offset, and perhaps others. They need no release. */
+  readonly records: Rope
+  /** Ascending and disjoint. */
+  readonly ranges: readonly AcquiredRange[]
+}
+
+export interface AcquiredRange {
+  readonly firstOffset: Offset
+  readonly lastOffset: Offset
+  readonly deliveryCount: number
+}
+
+/** As on the wire, unchecked: one type for the range or one for each offset. 0 gap, 1 accept, 2 release, 3 reject, 4 renew. */
+export interface AcknowledgedRange {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly acknowledgeTypes: readonly number[]
+}
