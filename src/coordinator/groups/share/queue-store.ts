@@ -1,0 +1,93 @@
+/**
+ * The stored state of queues, as a partition leader sees it from any node. A queue is one partition as one share group consumes it.
+ * The group's coordinator stores its state; an implementation finds that node, and retries for a short time while it moves.
+ *
+ * Every call resolves. An error that `isTransient` accepts leaves the outcome open: repeat the call.
+ */
+import type { Offset, TopicId } from '../../../base/ids.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+
+export interface QueueStore {
+  /**
+   * Makes the caller the owner of a queue and returns its state. The new owner epoch is durable, and earlier owners are fenced.
+   * Creates the share group if there is no group of that id. Calls in the same event loop iteration share an append.
+   */
+  load(groupId: string, request: LoadRequest): Promise<LoadedQueue | RefusedLoad>
+  /**
+   * Stores one round of changes in one append, and resolves when they are durable, with an error for each change:
+   * - FENCED_STATE_EPOCH: the queue has another owner, or was reset or deleted. Drop it and load it again.
+   * - a transient error: send the same change under the same round again.
+   *
+   * An owner has one round of a queue in flight, and numbers its rounds upwards from 1, with or without gaps. A round that is not above
+   * the last stored one of a queue is a retry: it succeeds and changes nothing.
+   */
+  write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<readonly KafkaErrorName[]>
+  /** All queues of a group, without taking ownership. GROUP_ID_NOT_FOUND if there is no share group of that id. */
+  summaries(groupId: string): Promise<QueueSummaries>
+  /**
+   * Calls back when the coordinator has reset or deleted queues of partitions that this node leads. The notice can be lost in a failover,
+   * so an owner that writes nothing also compares its epoch with `summaries` every few seconds. Returns the unsubscriber.
+   */
+  onFenced(listener: (groupId: string, queues: readonly FencedQueue[]) => void): () => void
+}
+
+export interface QueueId {
+  readonly topicId: TopicId
+  readonly partition: number
+}
+
+export interface LoadRequest extends QueueId {
+  readonly leaderEpoch: number
+  /** Where the queue begins if it has no state yet. With null, such a queue is not created: the error is OFFSET_NOT_AVAILABLE. */
+  readonly start: Offset | null
+}
+
+export interface LoadedQueue {
+  readonly error: 'NONE'
+  /** Below 2^53. It is never used again for this group id and partition, not even after the group was deleted. */
+  readonly ownerEpoch: number
+  /** In the encoding of `queues/`. */
+  readonly state: Buffer
+}
+
+/**
+ * GROUP_ID_NOT_FOUND: the group is of another kind. FENCED_LEADER_EPOCH: a later leader has loaded the queue. UNKNOWN_TOPIC_ID or
+ * UNKNOWN_TOPIC_OR_PARTITION: the partition is gone. UNSUPPORTED_VERSION: a node runs an earlier release.
+ */
+export interface RefusedLoad {
+  readonly error: Exclude<KafkaErrorName, 'NONE'>
+  readonly message: string | null
+}
+
+export interface QueueWrite extends QueueId {
+  readonly ownerEpoch: number
+  /** In the encoding of `queues/`. */
+  readonly change: Buffer
+}
+
+export interface QueueSummaries {
+  readonly error: KafkaErrorName
+  readonly queues: readonly StoredSummary[]
+}
+
+export interface StoredSummary extends QueueId {
+  readonly ownerEpoch: number
+  /** Of the last owner; -1 if there was none since the last reset. */
+  readonly leaderEpoch: number
+  /** The lowest offset that is not finished. */
+  readonly start: Offset
+  readonly frontier: Offset
+  /** The number of unfinished offsets below the frontier. */
+  readonly unfinished: number
+}
+
+/** Owners with an epoch below `ownerEpoch` are fenced. */
+export interface FencedQueue extends QueueId {
+  readonly ownerEpoch: number
+}
+
+export function isTransient(error: KafkaErrorName): boolean {
+  return (
+    error === 'NOT_COORDINATOR' || error === 'COORDINATOR_NOT_AVAILABLE' || error === 'COORDINATOR_LOAD_IN_PROGRESS'
+  )
+}
