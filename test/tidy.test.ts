@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
 const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
-const pure = [...cores, 'config', 'engine', 'coordinator', 'broker']
+const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker']
 
 /** Each module and the other modules that it may import. */
 const modules: Readonly<Record<string, readonly string[]>> = {
@@ -20,6 +20,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   security: ['base', 'io', 'wire'],
   log: ['base', 'io', 'wire'],
   raft: ['base', 'io', 'wire'],
+  queues: ['base', 'io', 'wire'],
   chain: ['base', 'io', 'wire', 'log'],
   cluster: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain'],
   node: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster'],
@@ -27,8 +28,8 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   objects: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node'],
   config: ['base', 'io', 'wire', 'security', 'chain', 'cluster', 'node'],
   engine: [...cores, 'config'],
-  coordinator: ['base', 'io', 'wire', 'chain', 'cluster', 'objects', 'config', 'engine'],
-  broker: [...cores, 'config', 'engine', 'coordinator'],
+  coordinator: ['base', 'io', 'wire', 'queues', 'chain', 'cluster', 'objects', 'config', 'engine'],
+  broker: [...cores, 'queues', 'config', 'engine', 'coordinator'],
   platform: pure,
   server: [...pure, 'platform'],
   sim: pure,

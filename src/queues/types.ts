@@ -1,0 +1,142 @@
+/** The data that the queue of one group and partition exchanges with its driver and with the group coordinator. */
+
+/** The offsets from `from` up to, but not including, `to`. */
+export interface Range {
+  readonly from: number
+  readonly to: number
+}
+
+/** Why the queue gave a record up: a consumer rejected it, or it reached the delivery limit. */
+export type DeadCause = 'rejected' | 'deliveryLimit'
+
+/** What is stored about an unfinished record. */
+export interface Details {
+  /** Deliveries that have ended without success. */
+  readonly deliveryCount: number
+  /** The record is not delivered before this time, in whole ms since 1970. 0 if it has no such time. */
+  readonly dueMs: number
+  /** Set while the record's dead letter is still to be written. */
+  readonly dead: DeadCause | null
+}
+
+export type Assignment = Range & Details
+
+/** Counters since the queue began. They never fall. */
+export interface Totals {
+  /** Records that were given up, with or without a dead letter. */
+  readonly dead: number
+  /** Records that retention deleted before they were finished. */
+  readonly expired: number
+}
+
+/**
+ * A step of the durable state. Applying it twice in a row equals applying it once.
+ * Both lists ascend, lie below `frontier` and have no offset in common.
+ */
+export interface Change {
+  /** The frontier rises to this offset. The offsets that it passes become unfinished, except those in `finished`. */
+  readonly frontier: number
+  readonly finished: readonly Range[]
+  /** These offsets are unfinished, with these details. */
+  readonly assigned: readonly Assignment[]
+  readonly totals: Totals
+}
+
+export interface QueueConfig {
+  /** From 1 to 1,000. */
+  readonly deliveryLimit: number
+  readonly lockMs: number
+  /** How many records may be locked at once. */
+  readonly locksMax: number
+  /** The wait after the first failed delivery. It doubles with each further one. 0 turns backoff off. */
+  readonly backoffMs: number
+  readonly backoffMsMax: number
+  readonly order: 'none' | 'key'
+  /** Whether the topic's records may have a delay header. */
+  readonly delays: boolean
+  /** Whether a record that is given up gets a dead letter. */
+  readonly deadLetters: boolean
+}
+
+/** Records that a read found: a batch that was not opened, or one record of an opened batch. */
+export interface Found extends Range {
+  /** From the delay header, in ms since 1970. */
+  readonly dueMs?: number
+  /** From `keyHash`. Absent or null for a record without a key. */
+  readonly key?: number | null
+}
+
+/** What a read of the partition covered. Offsets in it that are not in `found` (markers, aborted, compacted) hold no record. */
+export interface Read extends Range {
+  /** Ascending. May reach beyond the read at both ends. */
+  readonly found: readonly Found[]
+  /** Whether `found` has the records' due times and keys. Required while `Queue.opensBatches` is true. */
+  readonly opened: boolean
+}
+
+export interface Take {
+  /** A share group's member ID, or any name under which `releaseMember` can free the locks. */
+  readonly member: string
+  readonly countMax: number
+  /** The batches that the driver can send, ascending. Only offsets within them are locked. */
+  readonly batches: readonly Range[]
+  /** True: the batch in which `countMax` is reached is taken to its end. False: Kafka's `record_limit`. */
+  readonly wholeBatches: boolean
+  /** Replaces the configured lock duration, also for renewals. */
+  readonly lockMs?: number
+}
+
+export interface Acquired extends Range {
+  /** 1 for the first delivery. */
+  readonly deliveryCount: number
+}
+
+export interface Taken {
+  /** Names this take in receipts. Unique within one `Queue` object, so a receipt also needs the owner epoch. */
+  readonly lockId: number
+  /** Ascending, without overlap. */
+  readonly acquired: readonly Acquired[]
+  readonly count: number
+  /** The take is a record's last attempt. The driver should add no records of other partitions to the response. */
+  readonly alone: boolean
+}
+
+/** Who acknowledges: a member of a share group, or the holder of a receipt. */
+export type Holder = { readonly member: string } | { readonly lockId: number }
+
+export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap'
+
+export interface Acknowledgement extends Range {
+  readonly type: AcknowledgeType
+  /** With `release`: replaces the backoff. */
+  readonly delayMs?: number
+}
+
+/** `invalid` is Kafka's INVALID_REQUEST and `notLocked` its INVALID_RECORD_STATE. Neither changes anything. */
+export type Acknowledged =
+  /** Respond when `Queue.durableVersion` has reached `version`. It is 0 if there were only renewals. */
+  { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
+
+export interface DeadLetter {
+  readonly offset: number
+  readonly deliveryCount: number
+  readonly cause: DeadCause
+}
+
+/** Counts of records. Each unfinished record is in exactly one of the first five. */
+export interface Summary extends Totals {
+  /** Includes the offsets from the frontier to the partition's end, which nobody has read yet. */
+  readonly ready: number
+  readonly locked: number
+  readonly delayed: number
+  /** Records that wait for an earlier record with their key, or for their key to be read. */
+  readonly blocked: number
+  readonly deadLettersPending: number
+  /** The sum of the five counts above (KIP-1226). */
+  readonly lag: number
+  /** The first unfinished offset, or the frontier: Kafka's share-partition start offset. */
+  readonly startOffset: number
+  readonly frontier: number
+  /** The record whose timestamp gives the oldest age: the first one that is unfinished and not delayed. */
+  readonly oldestOffset: number | null
+}
