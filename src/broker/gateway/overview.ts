@@ -7,7 +7,7 @@ import { noTopicId, type Offset } from '../../base/ids.ts'
 import { type ShownMetrics, shownMetrics } from '../../config/shown-metrics.ts'
 import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-prices.ts'
 import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
-import type { GroupState, ListedGroup } from '../../coordinator/groups/model/requests.ts'
+import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -97,8 +97,8 @@ export class Overview {
       cluster.forwarder.askNode(nodeId, apis.listGroups, { statesFilter: [], typesFilter: [] }, waitMs)
     const answers = await Promise.all(others.map(ask))
     const all = new Map(here.groups.map(group => [group.groupId, group]))
-    for (const { groupId, protocolType, groupState } of answers.flatMap(answer => answer?.groups ?? [])) {
-      all.set(groupId, { groupId, protocolType, state: groupState as GroupState })
+    for (const { groupId, protocolType, groupState, groupType } of answers.flatMap(answer => answer?.groups ?? [])) {
+      all.set(groupId, { groupId, type: groupType as GroupType, protocolType, state: groupState as GroupState })
     }
     const isComplete = here.isComplete && answers.every(answer => answer?.errorCode === kafkaErrors.NONE)
     return { isComplete, groups: this.#seen([...all.values()]) }
@@ -126,7 +126,7 @@ export class Overview {
 
   /** Of a group that this node coordinates. */
   async groupHere(groupId: string, bounds: GroupBounds): Promise<GroupView | 'LOADING' | null> {
-    const described = await this.#parts.groups.describe(groupId)
+    const described = await this.#parts.groups.view(groupId)
     if (described.error === 'GROUP_ID_NOT_FOUND') return null
     if (described.error !== 'NONE') return 'LOADING'
     const maySee = (topic: string) => this.#mayDescribe(topic)

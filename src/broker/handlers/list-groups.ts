@@ -1,6 +1,6 @@
 /**
- * ListGroups: the groups that the principal may see. 4+ may ask for states and is told them, 5+ for types, of which there is
- * one; names are compared without regard to case, and nothing has an unknown one.
+ * ListGroups: the groups that the principal may see. 4+ may ask for states and is told them, 5+ for types.
+ * Names are compared without regard to case, and nothing has an unknown one.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -8,8 +8,6 @@ import type { ListGroupsRequest, ListGroupsResponse } from '../../wire/messages/
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-
-const groupType = 'classic'
 
 export const listGroups = handler({
   api: apis.listGroups,
@@ -19,14 +17,14 @@ export const listGroups = handler({
     const isState = filterOf(request.statesFilter)
     const isType = filterOf(request.typesFilter)
     const { error, groups } = await context.parts.groups.list()
-    const wanted = groups.filter(({ groupId, state }) => isState(state) && isType(groupType) && mayBeSeen(groupId))
+    const wanted = groups.filter(({ groupId, type, state }) => isState(state) && isType(type) && mayBeSeen(groupId))
     return {
       errorCode: kafkaErrors[error],
-      groups: wanted.map(({ groupId, protocolType, state }) => ({
+      groups: wanted.map(({ groupId, type, protocolType, state }) => ({
         groupId,
         protocolType,
         groupState: state,
-        groupType,
+        groupType: type,
       })),
     }
   },

@@ -174,7 +174,7 @@ describe('a group', () => {
     )
     assert.deepEqual(await next.list(), {
       error: 'NONE',
-      groups: [{ groupId: 'g', protocolType: 'consumer', state: 'Stable' }],
+      groups: [{ groupId: 'g', type: 'classic', protocolType: 'consumer', state: 'Stable' }],
     })
   })
 

@@ -19,9 +19,12 @@ import { StateLog } from '../state/state-log.ts'
 import { type Refusal, StateHome } from '../state/topic-manager.ts'
 import type { DeleteAnswer, GroupAnswer, GroupEvent } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
-import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed } from './classic/queries.ts'
+import { whyNotOfKind } from './classic/other-kinds.ts'
+import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
-import { decodeGroupRecord, encodeGroupRecord } from './model/offsets-format.ts'
+import { decodeRecord } from './kinds.ts'
+import { type GroupKind, type KindRequest, type Membership, type Refused, refusal } from './model/membership.ts'
+import { encodeGroupRecord } from './model/offsets-format.ts'
 import type {
   CommitAnswer,
   CommitRequest,
@@ -201,6 +204,37 @@ export class GroupCoordinator implements AsyncDisposable {
     return (await this.#ask(part, request.groupId, ask)) as LeaveAnswer
   }
 
+  /** A request to a group of another kind than the classic one. */
+  async ask<M extends Membership, R>(kind: GroupKind<M>, asked: KindRequest<M, R>): Promise<R | Refused> {
+    const { groupId, creates, bytes = 0 } = asked
+    const part = this.#home.current(await this.#part(groupId, creates))
+    if (typeof part === 'string') return refusal(part)
+    if (bytes > 0 && this.#memberBytes() + bytes > this.#bounds.memberBytesMax) {
+      return refusal('COORDINATOR_NOT_AVAILABLE', 'The coordinator has no memory left for more group members.')
+    }
+    const answer = await this.#ask(part, groupId, request => ({
+      do: 'ask',
+      request,
+      type: kind.type,
+      create: creates && part !== null ? () => kind.create(groupId, this.#parts) : null,
+      run: (membership, step) => asked.run(membership as M, step, request),
+    }))
+    return (answer as { response: R | Refused }).response
+  }
+
+  /** Reads a group of another kind than the classic one, and changes nothing. */
+  async read<M extends Membership, R>(
+    kind: GroupKind<M>,
+    groupId: string,
+    read: (membership: M) => R,
+  ): Promise<R | Refused> {
+    const part = this.#home.current(await this.#part(groupId, false))
+    if (typeof part === 'string') return refusal(part)
+    const group = this.#look(part, groupId)
+    if (group.membership?.type === kind.type) return read(group.membership as M)
+    return refusal('GROUP_ID_NOT_FOUND', whyNotOfKind(group, kind.type))
+  }
+
   /** Answered when the offsets are durable. */
   async commit(request: CommitRequest): Promise<CommitAnswer> {
     const { groupId } = request
@@ -238,10 +272,14 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** Only what is durable is told. */
-  async fetchOffsets({ groupId, partitions, requireStable }: FetchOffsetsRequest): Promise<FetchOffsetsAnswer> {
+  async fetchOffsets(request: FetchOffsetsRequest): Promise<FetchOffsetsAnswer> {
+    const { groupId, partitions, requireStable } = request
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') return { error: part, partitions: [] }
-    return fetchOffsets(this.#look(part, groupId), partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
+    const group = this.#look(part, groupId)
+    const error = group.membership?.fetchError(request) ?? 'NONE'
+    if (error !== 'NONE') return { error, partitions: [] }
+    return fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
   }
 
   /** The first of a group's offsets of some topics, for people; durable ones only. */
@@ -254,12 +292,22 @@ export class GroupCoordinator implements AsyncDisposable {
     return typeof part === 'string' ? part : firstOffsets(this.#look(part, groupId), isWanted, max)
   }
 
-  async describe(groupId: string): Promise<DescribedGroup> {
+  /** DescribeGroups, which knows classic groups only. */
+  describe(groupId: string): Promise<DescribedGroup> {
+    return this.#describe(groupId, describe)
+  }
+
+  /** A group of any kind, for people. */
+  view(groupId: string): Promise<DescribedGroup> {
+    return this.#describe(groupId, view)
+  }
+
+  async #describe(groupId: string, read: (group: Group) => DescribedGroup): Promise<DescribedGroup> {
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') {
       return { error: part, message: null, groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
     }
-    return describe(this.#look(part, groupId))
+    return read(this.#look(part, groupId))
   }
 
   /** This node's groups, as far as they can be told of; with an error when some are not loaded yet. */
@@ -366,6 +414,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return new Part({
       clock,
       settings: this.#settings,
+      kindParts: this.#parts,
       log: (live, staged) =>
         new StateLog({
           name: `${offsetsTopicName}-${index}`,
@@ -376,7 +425,7 @@ export class GroupCoordinator implements AsyncDisposable {
           rewriteBytesMin: this.#bounds.rewriteBytesMin,
           rewriteBatchBytes: this.#bounds.rewriteBatchBytes,
           encode: encodeGroupRecord,
-          decode: decodeGroupRecord,
+          decode: decodeRecord,
           live,
           staged,
           lossMeans: 'groups may resume at older offsets than they committed',

@@ -21,12 +21,16 @@ import { applyRecord, recordsOf, stagedOf, takeOffsets } from './classic/durable
 import type { GroupAnswer, GroupEffect, GroupEvent } from './classic/events.ts'
 import { nextExpiryMs } from './classic/expiry.ts'
 import { nextDeadlineMs, stepGroup } from './classic/group.ts'
+import { applyKindRecord } from './classic/other-kinds.ts'
 import { exists, type Group, type GroupSettings, keptBytes, newGroup } from './classic/state.ts'
+import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
+import type { KindParts } from './model/membership.ts'
 
 export interface PartParts {
   readonly clock: Clock
   readonly settings: GroupSettings
+  readonly kindParts: KindParts
   /** Makes the log, given what it asks of the groups. */
   readonly log: (
     live: () => Iterable<Live<GroupRecord>>,
@@ -202,8 +206,15 @@ export class Part {
 
   #apply(record: GroupRecord, producer: ProducerIdentity | null): void {
     const kept = this.#keep(this.look(record.groupId))
-    applyRecord(kept.group, record, producer)
-    this.#keepOrForget(kept.group)
+    const { group } = kept
+    const kind = record.of === 'kind' ? kindOfRecord(record.type) : undefined
+    if (record.of === 'kind' && kind !== undefined) {
+      applyKindRecord(group, record, kind.type, () => kind.create(group.groupId, this.#parts.kindParts))
+    } else {
+      if (record.of === 'group' && record.value !== null) group.membership = null
+      applyRecord(group, record, producer)
+    }
+    this.#keepOrForget(group)
   }
 
   #step(group: Group, happening: Happening): void {
@@ -237,7 +248,8 @@ export class Part {
     if (exists(group) && !this.#closed) {
       this.#count(this.#keep(group), keptBytes(group))
       for (const producerId of group.staged.keys()) this.#noteStaging(producerId, group.groupId)
-      const isFleeting = group.stored === null && group.offsets.size === 0 && group.staged.size === 0
+      const isStored = group.stored !== null || group.membership !== null
+      const isFleeting = !isStored && group.offsets.size === 0 && group.staged.size === 0
       if (isFleeting) this.#fleeting.add(group.groupId)
       else this.#fleeting.delete(group.groupId)
       return

@@ -403,6 +403,31 @@ describe('replay', () => {
     assert.deepEqual(reports, ['__consumer_offsets-0: a record is of kind 3, which is not known here (2 times)'])
   })
 
+  test('keeps the newest record of each key of an unknown kind through a rewrite', async () => {
+    const { store, open } = scene({ rewriteBytesMin: 4096 })
+    const key = (name: number) => Buffer.from([0, 99, 0, 1, name])
+    for (const [name, value] of [
+      [97, 'old'],
+      [98, 'gone'],
+      [97, 'new'],
+      [98, null],
+    ] as const)
+      await append(store, [{ key: key(name), value }])
+    const before = store.highWatermark
+    const { replay, write } = open()
+    await replay()
+    for (let at = 0; store.logStartOffset < before; at++) {
+      assert.ok(at < 10_000, 'the log is rewritten')
+      write(committed('g', 0, at, 'x'.repeat(1000)))
+      await settle()
+    }
+    const reread = open()
+    await reread.replay()
+    assert.deepEqual(reread.reports, [
+      '__consumer_offsets-0: a record is of kind 99, which is not known here (1 times)',
+    ])
+  })
+
   test('goes on behind what is lost, and says which offsets', async () => {
     const { store, write, open } = scene()
     for (let i = 0; i < 6; i++) {

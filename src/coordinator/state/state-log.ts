@@ -182,6 +182,8 @@ export class StateLog<R> {
   readonly #parts: StateLogParts<R>
   #queue: (Write | Mark)[] = []
   #queuedBytes = 0
+  /** Records of unknown kinds by their keys, in the order of the log. */
+  readonly #unknown = new Map<string, KeyAndValue>()
   /** Of everything from the log start on. */
   #bytes = 0
   /** What that would be if it said everything once. */
@@ -418,6 +420,7 @@ export class StateLog<R> {
       yield () => each().map(({ producer, records }) => ({ producer, records: records.map(encode) }))
     }
     for (const each of live()) yield () => [{ producer: null, records: each().map(encode) }]
+    for (const record of this.#unknown.values()) yield () => [{ producer: null, records: [record] }]
   }
 
   /** Writes the next pieces again, in one batch, or in several for a piece that is large. */
@@ -540,6 +543,7 @@ export class StateLog<R> {
       for (const { offset, key, value } of readRecords(header, sliceRope(batch, batchHeaderBytes, batch.length))) {
         if (offset < from) continue
         const record = this.#parts.decode(key, value)
+        if (isUnknown(record) && record.isKept && key !== null && producer === null) this.#keepUnknown(key, value)
         if (isUnknown(record)) odd.note(record.why)
         else to.record(this.#parts.setBack?.(record, offset as Offset) ?? record, producer)
       }
@@ -547,6 +551,12 @@ export class StateLog<R> {
       if (!(error instanceof ProtocolError)) throw error
       odd.note(error.message)
     }
+  }
+
+  #keepUnknown(key: Buffer, value: Buffer | null): void {
+    const name = key.toString('latin1')
+    this.#unknown.delete(name)
+    if (value !== null) this.#unknown.set(name, { key: Buffer.from(key), value: Buffer.from(value) })
   }
 
   #reportLoss(from: Offset, to: Offset): void {

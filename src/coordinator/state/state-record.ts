@@ -10,4 +10,6 @@ export interface UnknownRecord {
   readonly of: 'unknown'
   /** What is odd about it, for people. */
   readonly why: string
+  /** It may be a newer release's: a rewrite of the log keeps the newest value of its key. */
+  readonly isKept?: boolean
 }

@@ -19,7 +19,11 @@ export function applyRecord(group: Group, record: GroupRecord, producer: Produce
   }
   switch (record.of) {
     case 'group':
-      group.stored = record.value
+      // The write of a classic group that has changed its kind since.
+      if (group.membership === null) group.stored = record.value
+      return
+    // The membership that wrote it takes it over.
+    case 'kind':
       return
     case 'offset':
       if (record.value === null) removeOffset(group.offsets, record.topic, record.partition)
@@ -70,7 +74,7 @@ export function stagedOf(group: Group): Staged<GroupRecord>[] {
 /** All live state: what the log has to hold, and all it has to hold, of this group. */
 export function recordsOf(group: Group): GroupRecord[] {
   const { groupId } = group
-  const records: GroupRecord[] = []
+  const records: GroupRecord[] = [...(group.membership?.records() ?? [])]
   if (group.stored !== null) records.push({ of: 'group', groupId, value: group.stored })
   records.push(...offsetRecords(groupId, group.offsets))
   return records

@@ -19,6 +19,7 @@ import type { GroupNews } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { GroupRecord } from '../model/group-record.ts'
+import type { Membership, Step } from '../model/membership.ts'
 import type {
   CommitAnswer,
   CommitRequest,
@@ -54,6 +55,14 @@ export type GroupEvent = { readonly at: Moment } & (
       readonly heartbeat: HeartbeatRequest
     }
   | { readonly do: 'leave'; readonly request: RequestNumber; readonly leave: LeaveRequest }
+  /** A request to a membership of another kind; `create` is null unless it may begin one. */
+  | {
+      readonly do: 'ask'
+      readonly request: RequestNumber
+      readonly type: Membership['type']
+      readonly create: (() => Membership) | null
+      readonly run: (membership: Membership, step: Step, request: RequestNumber) => void
+    }
   | { readonly do: 'commit'; readonly request: RequestNumber; readonly commit: CommitRequest }
   | { readonly do: 'delete'; readonly request: RequestNumber }
   | {
@@ -91,6 +100,7 @@ export type GroupAnswer =
   | CommitAnswer
   | DeleteAnswer
   | DeleteOffsetsAnswer
+  | { readonly response: unknown }
 
 export type GroupEffect =
   | { readonly do: 'answer'; readonly request: RequestNumber; readonly answer: GroupAnswer }

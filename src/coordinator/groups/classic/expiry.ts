@@ -26,6 +26,7 @@ export function expiryMs(group: Group, topic: string, value: CommittedOffset): n
 /** From when on the retention counts; null: it does not. */
 function keptSinceMs(group: Group, value: CommittedOffset): number | null {
   if (isInternalGroup(group.groupId)) return null
+  if (group.membership !== null) return group.membership.retainedSinceMs(value.commitMs)
   if (group.protocolType === null) return value.commitMs
   if (group.state === 'Empty') return Math.max(group.stateSinceMs, value.commitMs)
   const knowsTopics = group.protocolType === consumerProtocol && group.subscribed !== null
@@ -37,11 +38,12 @@ export const consumerProtocol = 'consumer'
 
 /** Where consumers' topics are not known (yet), it could be any. */
 export function isSubscribed(group: Group, topic: string): boolean {
+  if (group.membership !== null) return group.membership.isSubscribed(topic)
   return group.subscribed?.has(topic) ?? group.protocolType === consumerProtocol
 }
 
 /** Nobody is a member or about to become one, and nothing is under way or staged. */
 export function mayEnd(group: Group): boolean {
   const isIdle = group.pending.size === 0 && group.writes.size === 0 && group.staged.size === 0
-  return group.state === 'Empty' && isIdle && group.stored !== null
+  return group.state === 'Empty' && isIdle && (group.membership?.mayExpire ?? group.stored !== null)
 }

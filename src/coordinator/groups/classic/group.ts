@@ -4,12 +4,14 @@
  */
 import { invariant, unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import { refusal } from '../model/membership.ts'
 import { endTransaction } from './durable.ts'
 import type { GroupEffect, GroupEvent } from './events.ts'
 import { join } from './join.ts'
 import { restore } from './load.ts'
 import { storedGroup } from './members.ts'
 import { commit, deleteGroup, deleteOffsets, expire, topicDeleted } from './offsets.ts'
+import { askMembership, joinOtherKind, stepOf } from './other-kinds.ts'
 import { onJoinTimer, onSyncTimer } from './rebalance.ts'
 import { endSessions, heartbeat, leave } from './sessions.ts'
 import type { Group } from './state.ts'
@@ -20,9 +22,9 @@ import { refuse, settle } from './writes.ts'
 /** Advances the group by one event. The driver performs the effects in order. */
 export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
   const turn = startTurn(group, event.at)
-  const refusal = refusalOf(group, event)
-  if (refusal === 'NONE') perform(turn, event)
-  else refuseRequest(turn, event, refusal)
+  const error = refusalOf(group, event)
+  if (error === 'NONE') perform(turn, event)
+  else refuseRequest(turn, event, error)
   finish(turn)
   check(group)
   return turn.effects
@@ -30,6 +32,8 @@ export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
 
 /** When `time` has something to do next, by the monotonic clock; null: never, as things are. */
 export function nextDeadlineMs(group: Group): number | null {
+  const { membership } = group
+  if (membership !== null) return group.state === 'Dead' || group.closed !== null ? null : membership.nextDeadlineMs()
   const next = Math.min(
     group.sessionsCheckMs,
     group.joinTimer?.endMs ?? Number.POSITIVE_INFINITY,
@@ -39,9 +43,14 @@ export function nextDeadlineMs(group: Group): number | null {
 }
 
 function perform(turn: Turn, event: GroupEvent): void {
+  const membership = turn.group.state === 'Dead' ? null : turn.group.membership
   switch (event.do) {
+    case 'ask':
+      askMembership(turn, event)
+      return
     case 'join':
-      join(turn, event.request, event.join, event.uuid)
+      if (membership === null) join(turn, event.request, event.join, event.uuid)
+      else joinOtherKind(turn, membership, event)
       return
     case 'sync':
       sync(turn, event.request, event.sync)
@@ -63,9 +72,11 @@ function perform(turn: Turn, event: GroupEvent): void {
       return
     case 'topicDeleted':
       topicDeleted(turn, event.topic, event.topicId)
+      membership?.topicDeleted?.(stepOf(turn, membership), event.topic, event.topicId)
       return
     case 'loaded':
-      restore(turn)
+      if (membership === null) restore(turn)
+      else membership.loaded(stepOf(turn, membership))
       return
     case 'written':
       settle(turn, event.write, event.error)
@@ -74,7 +85,8 @@ function perform(turn: Turn, event: GroupEvent): void {
       endTransaction(turn.group, event.producerId, event.isCommit)
       return
     case 'time':
-      onTime(turn)
+      if (membership === null) onTime(turn)
+      else membership.time(stepOf(turn, membership))
       return
     case 'expire':
       expire(turn)
@@ -105,6 +117,7 @@ function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
     case 'heartbeat':
     case 'leave':
     case 'commit':
+    case 'ask':
       return 'COORDINATOR_NOT_AVAILABLE'
     case 'delete':
     case 'deleteOffsets':
@@ -124,6 +137,9 @@ function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
 
 function refuseRequest(turn: Turn, event: GroupEvent, error: KafkaErrorName): void {
   switch (event.do) {
+    case 'ask':
+      answer(turn, event.request, { response: refusal(error) })
+      return
     case 'join':
       refuseJoin(turn, event.request, event.join.memberId, error)
       return
@@ -163,6 +179,7 @@ function close(turn: Turn, error: KafkaErrorName): void {
     failJoin(turn, member, member.memberId, error)
     finishSync(turn, member, error)
   }
+  group.membership?.close(stepOf(turn, group.membership), error)
   for (const { then } of group.writes.values()) refuse(turn, then, error)
   group.writes.clear()
   group.joinTimer = null
@@ -174,6 +191,7 @@ function close(turn: Turn, error: KafkaErrorName): void {
 /** A group that lost its last member in this step is written; who left is told when that is durable. */
 function finish(turn: Turn): void {
   const { group, leave: left } = turn
+  if (group.membership?.exists === false && group.writes.size === 0) group.membership = null
   if (turn.emptied) {
     const then = left === null ? { of: 'nothing' as const } : { of: 'leave' as const, ...left }
     write(turn, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], then)

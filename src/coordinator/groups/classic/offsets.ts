@@ -17,7 +17,8 @@ import { answer, type Turn, touch, write } from './step-context.ts'
 export function commit(turn: Turn, request: RequestNumber, asked: CommitRequest): void {
   const { group, at } = turn
   const { producer = null } = asked
-  const error = producer === null ? commitError(group, asked) : stagingError(group, asked)
+  const error =
+    group.membership?.commitError(asked) ?? (producer === null ? commitError(group, asked) : stagingError(group, asked))
   const member = group.members.get(asked.memberId)
   if (error === 'NONE' && member !== undefined && producer === null) touch(turn, member)
   const errors = asked.offsets.map(({ metadata }) => {
@@ -89,7 +90,7 @@ export function deleteOffsets(turn: Turn, request: RequestNumber, partitions: re
 }
 
 function deleteOffsetsError(group: Group): KafkaErrorName {
-  if (!exists(group)) return 'GROUP_ID_NOT_FOUND'
+  if (!exists(group) || group.membership?.type === 'share') return 'GROUP_ID_NOT_FOUND'
   const live = group.state !== 'Empty'
   return live && group.protocolType !== consumerProtocol ? 'NON_EMPTY_GROUP' : 'NONE'
 }
@@ -117,8 +118,10 @@ export function deleteGroup(turn: Turn, request: RequestNumber): void {
   const { group } = turn
   if (!exists(group)) {
     answer(turn, request, { error: 'GROUP_ID_NOT_FOUND' })
-  } else if (group.state !== 'Empty') {
+  } else if (group.state !== 'Empty' || group.membership?.hasMembers) {
     answer(turn, request, { error: 'NON_EMPTY_GROUP' })
+  } else if (group.membership?.isWriting) {
+    answer(turn, request, { error: 'COORDINATOR_NOT_AVAILABLE' })
   } else {
     const records = recordsOfTheEnd(group)
     group.state = 'Dead'
@@ -135,12 +138,16 @@ function recordsOfTheEnd(group: Group): GroupRecord[] {
   const records: GroupRecord[] = []
   for (const [topic, partitions] of heldKeys(group))
     for (const partition of partitions) records.push(tombstone(group, { topic, partition }))
-  if (hasStoredGeneration(group)) records.push({ of: 'group', groupId: group.groupId, value: null })
-  return records
+  return records.concat(membershipTombstones(group))
+}
+
+function membershipTombstones(group: Group): readonly GroupRecord[] {
+  if (group.membership !== null) return group.membership.tombstones()
+  return hasStoredGeneration(group) ? [{ of: 'group', groupId: group.groupId, value: null }] : []
 }
 
 /** What the log has of the group, or will have when all writes under way have come back. */
-function hasStoredGeneration(group: Group): boolean {
+export function hasStoredGeneration(group: Group): boolean {
   if (group.stored !== null) return true
   for (const { records } of group.writes.values())
     if (records.some(record => record.of === 'group' && record.value !== null)) return true
@@ -152,6 +159,7 @@ function hasStoredGeneration(group: Group): boolean {
  * written, a group without members begins with those.
  */
 export function buried(group: Group): void {
+  group.membership = null
   for (const memberId of group.pending.keys()) forgetPending(group, memberId)
   if (group.staged.size === 0 && group.offsets.size === 0) return
   group.state = 'Empty'
@@ -179,8 +187,7 @@ export function expire(turn: Turn): void {
   }
   if (kept === 0 && mayEnd(group)) {
     group.state = 'Dead'
-    records.push({ of: 'group', groupId: group.groupId, value: null })
-    write(turn, records, { of: 'delete', request: null })
+    write(turn, records.concat(membershipTombstones(group)), { of: 'delete', request: null })
   } else if (records.length > 0) {
     write(turn, records, { of: 'expiry' })
   }

@@ -10,6 +10,8 @@ import { exists } from './state.ts'
 /** Metadata is told of a stable group only: before that there is no protocol whose metadata it could be. */
 export function describe(group: Group): DescribedGroup {
   if (!exists(group)) return describeMissing(group.groupId)
+  const { groupId, membership } = group
+  if (membership !== null) return { ...describeMissing(groupId), message: `Group ${groupId} is not a classic group.` }
   const stable = group.state === 'Stable'
   return {
     error: 'NONE',
@@ -29,6 +31,14 @@ export function describe(group: Group): DescribedGroup {
   }
 }
 
+/** A group of any kind, for people. */
+export function view(group: Group): DescribedGroup {
+  const { groupId, membership } = group
+  if (membership === null) return describe(group)
+  const { state, protocolType } = membership
+  return { error: 'NONE', message: null, groupId, state, protocolType, ...membership.view() }
+}
+
 /** Before version 6 of DescribeGroups there is no error: the group is Dead. */
 export function describeMissing(groupId: string): DescribedGroup {
   return {
@@ -45,11 +55,11 @@ export function describeMissing(groupId: string): DescribedGroup {
 /** Null: there is no such group. */
 export function listed(group: Group): ListedGroup | null {
   if (!exists(group)) return null
-  return {
-    groupId: group.groupId,
-    protocolType: group.protocolType ?? '',
-    state: group.state,
-  }
+  const { groupId, membership } = group
+  if (membership === null)
+    return { groupId, type: 'classic', protocolType: group.protocolType ?? '', state: group.state }
+  const { type, protocolType, state } = membership
+  return { groupId, type, protocolType, state: group.state === 'Dead' ? 'Dead' : state }
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { GroupState } from '../model/requests.ts'
+import type { ClassicState } from '../model/requests.ts'
 import { allJoined, assignTo, dismiss, noAssignment, rebalanceTimeoutMs, selectProtocol, topicsOf } from './members.ts'
 import type { Group, JoinTimer } from './state.ts'
 import { finishSync, type Turn, takeJoin, tell, tellGeneration, touch } from './step-context.ts'
@@ -178,7 +178,7 @@ export function resetAssignments(turn: Turn, error: KafkaErrorName): void {
   }
 }
 
-function transition(turn: Turn, state: GroupState): void {
+function transition(turn: Turn, state: ClassicState): void {
   const { group, at } = turn
   group.stateBefore = group.state
   group.state = state

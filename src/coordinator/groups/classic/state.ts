@@ -9,7 +9,8 @@
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { CommittedOffset, GroupRecord, StoredGroup } from '../model/group-record.ts'
-import type { GroupProtocol, GroupState, LeaveAnswer } from '../model/requests.ts'
+import type { Membership, Step } from '../model/membership.ts'
+import type { ClassicState, GroupProtocol, LeaveAnswer } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
 
 /** Kafka's configs, by their names there. */
@@ -89,6 +90,7 @@ export interface PendingWrite {
 
 export type AfterWrite =
   | { readonly of: 'nothing' }
+  | { readonly of: 'membership'; readonly membership: Membership; readonly done: Parameters<Step['write']>[1] }
   /** Offsets that were kept long enough are gone. */
   | { readonly of: 'expiry' }
   /** NONE where the partition's offset is in the write. */
@@ -132,9 +134,11 @@ export interface StagedOffsets {
 export interface Group {
   readonly groupId: string
   settings: GroupSettings
-  state: GroupState
+  /** Null: the group is classic. Otherwise `state` is Empty, or Dead while the group is being deleted. */
+  membership: Membership | null
+  state: ClassicState
   /** Where it came into `state` from: a rebalance of a group that was empty is an initial one. */
-  stateBefore: GroupState
+  stateBefore: ClassicState
   /** By the wall clock; -1 where an old record did not say. */
   stateSinceMs: number
   /** Null: nobody ever joined (a simple group, for its offsets only). Stays when the members go. */
@@ -183,6 +187,7 @@ export function newGroup(groupId: string, settings: GroupSettings, nowMs: number
   return {
     groupId,
     settings,
+    membership: null,
     state: 'Empty',
     stateBefore: 'Dead',
     stateSinceMs: nowMs,
@@ -219,7 +224,8 @@ const memberOverheadBytes = 2_048
 const idOverheadBytes = 256
 
 /** What the group keeps in memory for those who are in it or about to be. */
-export function keptBytes({ groupId, members, memberBytes, pending, pendingBytes }: Group): number {
+export function keptBytes({ groupId, members, memberBytes, pending, pendingBytes, membership }: Group): number {
+  if (membership !== null) return membership.keptBytes
   if (members.size === 0 && pending.size === 0) return 0
   const overhead = groupOverheadBytes + members.size * memberOverheadBytes + pending.size * idOverheadBytes
   return overhead + groupId.length + memberBytes + pendingBytes
@@ -228,6 +234,7 @@ export function keptBytes({ groupId, members, memberBytes, pending, pendingBytes
 /** Whether there is anything to keep. What does not exist has never been there, or is gone for good. */
 export function exists(group: Group): boolean {
   return (
+    group.membership !== null ||
     group.members.size > 0 ||
     group.pending.size > 0 ||
     group.stored !== null ||

@@ -7,6 +7,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { applyRecord } from './durable.ts'
 import { staticMemberFailed, staticMemberStored } from './join.ts'
 import { buried, revived } from './offsets.ts'
+import { stepOf } from './other-kinds.ts'
 import type { AfterWrite, PendingWrite } from './state.ts'
 import { answer, type Turn, tell } from './step-context.ts'
 import { assignmentFailed, assignmentStored } from './sync.ts'
@@ -28,6 +29,10 @@ function stored(turn: Turn, { records, producer, then }: PendingWrite): void {
   for (const record of records) applyRecord(turn.group, record, producer)
   switch (then.of) {
     case 'nothing':
+      return
+    case 'membership':
+      for (const record of records) if (record.of === 'kind') then.membership.apply(record)
+      then.done(stepOf(turn, then.membership), 'NONE')
       return
     case 'commit':
       answer(turn, then.request, { errors: then.errors })
@@ -66,6 +71,9 @@ function failed(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
     case 'nothing':
     case 'expiry':
       return
+    case 'membership':
+      then.done(stepOf(turn, then.membership), error)
+      return
     case 'assignment':
       assignmentFailed(turn, then, error)
       return
@@ -93,6 +101,7 @@ export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): voi
     case 'expiry':
     case 'assignment':
     case 'staticMember':
+    case 'membership':
       return
     case 'commit': {
       const errors = then.errors.map(each => (each === 'NONE' ? error : each))

@@ -13,6 +13,17 @@ export type GroupRecord =
       readonly value: CommittedOffset | null
     }
   | { readonly of: 'group'; readonly groupId: string; readonly value: StoredGroup | null }
+  | KindRecord
+
+/** A record of a membership that is not classic, as its bytes: only its kind reads them (`membership.ts`). */
+export interface KindRecord {
+  readonly of: 'kind'
+  readonly groupId: string
+  /** What the key begins with. */
+  readonly type: number
+  readonly key: Buffer
+  readonly value: Buffer | null
+}
 
 export interface CommittedOffset {
   readonly offset: number

@@ -29,7 +29,7 @@ import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { WireReader } from '../../../wire/reader.ts'
 import { WireWriter } from '../../../wire/writer.ts'
 import type { KeyAndValue, UnknownRecord } from '../../state/state-record.ts'
-import type { CommittedOffset, GroupRecord, StoredGroup } from './group-record.ts'
+import type { CommittedOffset, GroupRecord, KindRecord, StoredGroup } from './group-record.ts'
 
 /** What a key begins with. Kinds above these belong to groups of other protocols. */
 export const keyKinds = { legacyOffset: 0, offset: 1, group: 2 } as const
@@ -102,13 +102,15 @@ export function encodeGroupRecord(record: GroupRecord): KeyAndValue {
   switch (record.of) {
     case 'offset': {
       const { topic, partition, value } = record
-      const key = encode(offsetCommitKey, 0, keyKinds.offset, { group: groupId, topic, partition })
+      const key = encodeRecordPart(offsetCommitKey, 0, keyKinds.offset, { group: groupId, topic, partition })
       return { key, value: value === null ? null : encodeOffset(value) }
     }
     case 'group': {
-      const key = encode(groupMetadataKey, 0, keyKinds.group, { group: groupId })
+      const key = encodeRecordPart(groupMetadataKey, 0, keyKinds.group, { group: groupId })
       return { key, value: record.value === null ? null : encodeGroup(record.value) }
     }
+    case 'kind':
+      return record
   }
 }
 
@@ -123,21 +125,29 @@ export function decodeGroupRecord(key: Buffer | null, value: Buffer | null): Gro
   }
 }
 
+/** For a key that begins with a record type of another kind of group, and then the group id. */
+export function decodeKindRecord(key: Buffer, value: Buffer | null): KindRecord | UnknownRecord {
+  const end = key.length < 4 ? Number.POSITIVE_INFINITY : 4 + key.readUInt16BE(2)
+  if (end > key.length) return unknown('a key is too short for its group id')
+  const groupId = key.toString('utf8', 4, end)
+  return { of: 'kind', groupId, type: versionOf(key), key: Buffer.from(key), value: value && Buffer.from(value) }
+}
+
 function decodeKnown(key: Buffer, value: Buffer | null): GroupRecord | UnknownRecord {
   const kind = versionOf(key)
   switch (kind) {
     case keyKinds.legacyOffset:
     case keyKinds.offset: {
-      const { group, topic, partition } = decode(offsetCommitKey, 0, key)
+      const { group, topic, partition } = decodeRecordPart(offsetCommitKey, 0, key)
       const stored = value === null ? null : decodeOffset(value)
       return { of: 'offset', groupId: group, topic, partition, value: stored }
     }
     case keyKinds.group: {
-      const { group } = decode(groupMetadataKey, 0, key)
+      const { group } = decodeRecordPart(groupMetadataKey, 0, key)
       return { of: 'group', groupId: group, value: value === null ? null : decodeGroup(value) }
     }
     default:
-      return unknown(`a record is of kind ${kind}, which is not known here`)
+      return { ...unknown(`a record is of kind ${kind}, which is not known here`), isKept: true }
   }
 }
 
@@ -146,7 +156,7 @@ function encodeOffset({ offset, leaderEpoch, metadata, commitMs, expireMs, topic
   const commitTimestamp = commitMs
   // Of a retention beyond all reason nothing but that is left.
   const expireTimestamp = Math.min(expireMs, Number.MAX_SAFE_INTEGER)
-  return encode(offsetCommitValue, version, version, {
+  return encodeRecordPart(offsetCommitValue, version, version, {
     offset,
     leaderEpoch,
     metadata,
@@ -157,13 +167,13 @@ function encodeOffset({ offset, leaderEpoch, metadata, commitMs, expireMs, topic
 }
 
 function decodeOffset(value: Buffer): CommittedOffset {
-  const body = decode(offsetCommitValue, versionOf(value), value)
+  const body = decodeRecordPart(offsetCommitValue, versionOf(value), value)
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = body
   return { offset, leaderEpoch, metadata, commitMs: commitTimestamp, expireMs: expireTimestamp, topicId }
 }
 
 function encodeGroup({ stateSinceMs, members, ...group }: StoredGroup): Buffer {
-  return encode(groupMetadataValue, writtenVersions.group, writtenVersions.group, {
+  return encodeRecordPart(groupMetadataValue, writtenVersions.group, writtenVersions.group, {
     ...group,
     currentStateTimestamp: stateSinceMs,
     members: members.map(({ instanceId, rebalanceTimeoutMs, sessionTimeoutMs, ...member }) => ({
@@ -176,7 +186,7 @@ function encodeGroup({ stateSinceMs, members, ...group }: StoredGroup): Buffer {
 }
 
 function decodeGroup(value: Buffer): StoredGroup {
-  const { currentStateTimestamp, members, ...group } = decode(groupMetadataValue, versionOf(value), value)
+  const { currentStateTimestamp, members, ...group } = decodeRecordPart(groupMetadataValue, versionOf(value), value)
   return {
     ...group,
     stateSinceMs: currentStateTimestamp,
@@ -196,7 +206,8 @@ function decodeGroup(value: Buffer): StoredGroup {
 
 const versionBytes = 2
 
-function encode<M extends Message>(table: M, version: number, first: number, body: Draft<M>): Buffer {
+/** A key (`first` is its record type) or a value (`first` is its version). */
+export function encodeRecordPart<M extends Message>(table: M, version: number, first: number, body: Draft<M>): Buffer {
   const to = new WireWriter()
   to.int16(first)
   writeBody(table, version, to, body)
@@ -208,7 +219,8 @@ function versionOf(bytes: Buffer): number {
   return bytes.readInt16BE(0)
 }
 
-function decode<M extends Message>(table: M, version: number, bytes: Buffer): Body<M> {
+/** Throws a `ProtocolError`. */
+export function decodeRecordPart<M extends Message>(table: M, version: number, bytes: Buffer): Body<M> {
   if (!supportsVersion(table, version)) throw new ProtocolError(`a ${table.name} has the unknown version ${version}`)
   const from = new WireReader(ropeOf(bytes.subarray(versionBytes)), never)
   const body = readBody(table, version, from)

@@ -154,7 +154,11 @@ export interface FetchOffsetsAnswer {
 }
 
 /** The names that Kafka's tools print. */
-export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
+export type GroupState = ClassicState | 'Assigning' | 'Reconciling' | 'NotReady'
+export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
+
+/** As in ListGroups. */
+export type GroupType = 'classic' | 'consumer' | 'share' | 'streams'
 
 export interface DescribedGroup {
   readonly error: KafkaErrorName
@@ -176,6 +180,7 @@ export interface DescribedGroup {
 
 export interface ListedGroup {
   readonly groupId: string
+  readonly type: GroupType
   readonly protocolType: string
   readonly state: GroupState
 }

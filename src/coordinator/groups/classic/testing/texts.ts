@@ -37,6 +37,7 @@ export function answerText(answer: GroupAnswer): string {
   if ('errors' in answer) return answer.errors.join(' ')
   if ('partitions' in answer) return [answer.error, ...answer.partitions].join(' ')
   if ('members' in answer) return leaveText(answer)
+  if ('response' in answer) return JSON.stringify(answer.response)
   return answer.error
 }
 
@@ -93,6 +94,7 @@ function topicsText(metadata: Buffer): string {
 }
 
 export function recordText(record: GroupRecord): string {
+  if (record.of === 'kind') return `${record.value === null ? 'no ' : ''}record of type ${record.type}`
   if (record.of === 'group') return record.value === null ? 'no group' : storedText(record.value)
   const key = `${record.topic}-${record.partition}`
   if (record.value === null) return `no ${key}`

@@ -1,0 +1,20 @@
+/** The kinds of group besides the classic one, and which of them a record of `__consumer_offsets` belongs to. */
+import type { UnknownRecord } from '../state/state-record.ts'
+import type { GroupRecord } from './model/group-record.ts'
+import type { GroupKind } from './model/membership.ts'
+import { decodeGroupRecord, decodeKindRecord } from './model/offsets-format.ts'
+
+const groupKinds: readonly GroupKind[] = [
+  // One line for each kind.
+]
+
+const byRecordType = new Map(groupKinds.flatMap(kind => kind.recordTypes.map(type => [type, kind] as const)))
+
+export function kindOfRecord(type: number): GroupKind | undefined {
+  return byRecordType.get(type)
+}
+
+export function decodeRecord(key: Buffer | null, value: Buffer | null): GroupRecord | UnknownRecord {
+  const isOfKind = key !== null && key.length >= 2 && byRecordType.has(key.readInt16BE(0))
+  return isOfKind ? decodeKindRecord(key, value) : decodeGroupRecord(key, value)
+}
