@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { brokerConfigTable } from '../src/config/broker-config-table.ts'
 import { dynamicConfigTable } from '../src/config/dynamic-config-table.ts'
+import { groupConfigTable } from '../src/config/group-config-table.ts'
 import { kafkaOnlyBrokerConfigs } from '../src/config/kafka-only-broker-configs.ts'
 import {
   type ConfigDefinition,
@@ -40,6 +41,7 @@ function page(): string {
       ['config', 'default', 'values', 'broker', 'what it does'],
       topics.map(row => [code(row.name), code(row.default), valuesOf(row), synonymsOf(row), effectOf(row)]),
     ),
+    ...groupSection(),
     '## Broker configs\n',
     table(
       ['config', 'default', 'values', 'what it does'],
@@ -52,6 +54,29 @@ function page(): string {
     'These are rejected, grouped by reason:\n',
     reasons('fixed'),
   ].join('\n')
+}
+
+function groupSection(): string[] {
+  const withBounds = (row: (typeof groupConfigTable)[number]) => ({
+    ...row,
+    ...(row.lowerBound === undefined ? {} : { min: Number(row.lowerBound.default) }),
+    ...(row.upperBound === undefined ? {} : { max: Number(row.upperBound.default) }),
+  })
+  return [
+    '## Group configs\n',
+    'These apply to consumer, share and streams groups, and not to classic groups. The column "broker" names the broker config that provides the default.',
+    'The ranges are those of the broker configs `group.*.min.*` and `group.*.max.*`. Share groups have wider ranges than in Kafka.\n',
+    table(
+      ['config', 'default', 'values', 'broker', 'what it does'],
+      groupConfigTable.map(row => [
+        code(row.name),
+        code(row.default),
+        valuesOf(withBounds(row)),
+        code(row.synonym ?? ''),
+        row.doc,
+      ]),
+    ),
+  ]
 }
 
 function dynamicSection(): string[] {

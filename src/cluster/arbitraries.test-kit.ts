@@ -300,6 +300,12 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const configs = amount % 3 === 0 ? [] : [{ name: 'log.retention.ms', value: String(amount) }]
       return { do: what, scope: (pick % 4) - 1, version: metadata.brokerConfigs.version + Math.max(off, 0), configs }
     }
+    case 'configureGroup': {
+      const groupId = `group-${pick % 3}`
+      const configs = amount % 3 === 0 ? [] : [{ name: 'share.delivery.count.limit', value: String(amount) }]
+      const version = metadata.groupConfigs.of(groupId).version + Math.max(off, 0)
+      return { do: what, groupId, version, configs, groupsMax: 2 }
+    }
     case 'setFeatureLevel':
       return { do: what, level: newestFeatureLevel }
     case 'createPartitions': {

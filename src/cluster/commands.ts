@@ -80,10 +80,12 @@ export const dynamicConfigs = 10
 export const elastic = 10
 /** Topics that are acknowledged by the object store, and the metadata's log there. */
 export const diskless = 11
+/** Group configs, and the records of consumer, share and streams groups, which earlier programs would drop. */
+export const queues = 12
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */
-export const newestFeatureLevel = diskless
+export const newestFeatureLevel = queues
 
 /** What a program says that meets metadata of a newer one; `what` is its beginning. */
 export function tooNew(what: string): TidelogError {
@@ -430,6 +432,14 @@ export const commandTables = {
   ),
   /** No partition of the topic is assigned to nodes any more; `version` is the topic's. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
+  /** All configs of one group; `version` is the group's. A group without configs gets none if `groupsMax` groups have some. */
+  configureGroup: row(
+    90,
+    'ConfigureGroup',
+    { groupId: string, version: int64, configs: topicConfigs, groupsMax: int32 },
+    0,
+    queues,
+  ),
 } as const
 
 type Tables = typeof commandTables

@@ -9,7 +9,8 @@
  * request that made it.
  *
  * This file holds the state and keeps what follows from it (checksum, loads, condemned objects) in step. What a command means is in
- * `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`, `broker-configs.ts` and `security-state.ts`.
+ * `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`, `broker-configs.ts`, `group-configs.ts`
+ * and `security-state.ts`.
  */
 
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
@@ -34,6 +35,7 @@ import {
 } from './chain-changes.ts'
 import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
 import { setNodeState } from './departures.ts'
+import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { Journals } from './journals.ts'
 import { beginLife, setStore } from './lives.ts'
@@ -154,6 +156,7 @@ export class Metadata {
   readonly #checksum = new StateChecksum()
   /** Users, rules and quotas. */
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
+  readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
 
   /** `seen`: how many commands the proposer had applied when it first asked for this one, or -1. */
@@ -400,6 +403,8 @@ export class Metadata {
         return beginLife(this, command)
       case 'configureBrokers':
         return configureBrokers(this, command)
+      case 'configureGroup':
+        return this.groupConfigs.configure(command, this.applied + 1)
       case 'changeUsers':
       case 'changeAcls':
       case 'changeQuotas':

@@ -186,6 +186,7 @@ export const metadataState = message({
     retiredDisks: tagged(9, 3, int32, 0),
     journals: tagged(10, 3, array(journalTable), []),
     isStateless: tagged(14, 3, bool, false),
+    groupConfigs: tagged(20, 3, array(struct({ groupId: string, version: int64, configs: topicConfigs })), []),
   },
 })
 
@@ -375,6 +376,11 @@ function draftOf(metadata: Metadata): StateDraft {
     isStateless: metadata.isStateless,
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
+    groupConfigs: [...metadata.groupConfigs.records].map(([groupId, { version, configs }]) => ({
+      groupId,
+      version,
+      configs: listOf(configs),
+    })),
   }
 }
 
@@ -410,6 +416,9 @@ function restore(state: Decoded): Metadata {
   restoreSecurity(metadata.security, state)
   const scopes = new Map(state.brokerConfigs.map(({ scope, configs }) => [scope, mapOf(configs)]))
   metadata.brokerConfigs = { version: state.brokerConfigsVersion, scopes }
+  for (const { groupId, version, configs } of state.groupConfigs) {
+    metadata.groupConfigs.put(groupId, { version, configs: mapOf(configs) })
+  }
   return metadata
 }
 
@@ -477,6 +486,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     retiredDisks: 0,
     brokerConfigsVersion: 0,
     brokerConfigs: [],
+    groupConfigs: [],
   }
   return restore({ ...counters, ...store, ...members, peers: [], journals: [], topics: topics.map(toTopic), outcomes })
 }

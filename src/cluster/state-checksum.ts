@@ -61,6 +61,11 @@ export class StateChecksum {
     this.#add(sign * mixText(6, entry))
   }
 
+  /** Of the configs of one group; `sign` as above. */
+  groupConfigured(entry: string, sign: 1 | -1): void {
+    this.#add(sign * mixText(8, entry))
+  }
+
   /** Null while the first sum of a large state is not complete: each call takes it further. */
   ifQuick(metadata: Metadata): number | null {
     this.#update(metadata, backlogSegmentsMax)

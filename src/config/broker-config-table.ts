@@ -3,13 +3,11 @@
  * start; to those whose value is a fact of the running node (`log.dirs`) an option leads, and tools are told the fact.
  */
 
+import { groupBrokerConfigTable } from './group-config-table.ts'
 import { securityConfigTable } from './security-config-table.ts'
 import { amazonsPrices, pricesPattern } from './store-prices.ts'
 import { type ConfigDefinition, longMax, mebibyte } from './topic-config-table.ts'
 
-const untilConsumerProtocol = 'the consumer group protocol of KIP-848 is not supported yet'
-const untilShareGroups = 'share groups are not supported yet'
-const untilStreamsGroups = 'streams groups are not supported yet'
 const namePatterns = { form: 'names', pattern: /^.+$/s }
 const byOption = (option: string) => `it is set with ${option}`
 const atStart = 'it is set at startup'
@@ -78,44 +76,6 @@ const otherConfigs = [
     doc: "The maximum bytes of records in one fetch response, regardless of the client's limit.",
   },
   {
-    name: 'group.consumer.assignment.interval.ms',
-    type: 'int',
-    default: '1000',
-    min: 0,
-    unused: untilConsumerProtocol,
-    doc: 'The minimum time between two assignments of a group.',
-  },
-  {
-    name: 'group.consumer.assignors',
-    type: 'list',
-    default: 'uniform,range',
-    unused: untilConsumerProtocol,
-    doc: 'The assignors that the broker offers.',
-  },
-  {
-    name: 'group.consumer.heartbeat.interval.ms',
-    type: 'int',
-    default: '5000',
-    min: 1,
-    unused: untilConsumerProtocol,
-    doc: 'How often members of a group send heartbeats.',
-  },
-  {
-    name: 'group.consumer.migration.policy',
-    type: 'string',
-    default: 'bidirectional',
-    unused: untilConsumerProtocol,
-    doc: 'The allowed migrations between group protocols.',
-  },
-  {
-    name: 'group.consumer.session.timeout.ms',
-    type: 'int',
-    default: '45000',
-    min: 1,
-    unused: untilConsumerProtocol,
-    doc: 'The session timeout of group members.',
-  },
-  {
     name: 'group.coordinator.rebalance.protocols',
     type: 'list',
     default: 'classic',
@@ -151,46 +111,6 @@ const otherConfigs = [
     default: '6000',
     min: 1,
     doc: 'The minimum session timeout that a member may request.',
-  },
-  {
-    name: 'group.share.heartbeat.interval.ms',
-    type: 'int',
-    default: '5000',
-    min: 1,
-    unused: untilShareGroups,
-    doc: 'How often members of a share group send heartbeats.',
-  },
-  {
-    name: 'group.share.max.size',
-    type: 'int',
-    default: '200',
-    min: 1,
-    unused: untilShareGroups,
-    doc: 'The maximum number of members of a share group.',
-  },
-  {
-    name: 'group.share.session.timeout.ms',
-    type: 'int',
-    default: '45000',
-    min: 1,
-    unused: untilShareGroups,
-    doc: 'The session timeout of share group members.',
-  },
-  {
-    name: 'group.streams.initial.rebalance.delay.ms',
-    type: 'int',
-    default: '3000',
-    min: 0,
-    unused: untilStreamsGroups,
-    doc: 'How long a new streams group waits for more members.',
-  },
-  {
-    name: 'group.streams.num.standby.replicas',
-    type: 'int',
-    default: '0',
-    min: 0,
-    unused: untilStreamsGroups,
-    doc: "The number of standby replicas of a streams group's state.",
   },
   {
     name: 'listener.security.protocol.map',
@@ -637,6 +557,8 @@ const otherConfigs = [
 ] as const satisfies readonly ConfigDefinition[]
 
 /** In order of name. */
-export const brokerConfigTable = [...otherConfigs, ...securityConfigTable].sort((a, b) => (a.name < b.name ? -1 : 1))
+export const brokerConfigTable = [...otherConfigs, ...groupBrokerConfigTable, ...securityConfigTable].sort((a, b) =>
+  a.name < b.name ? -1 : 1,
+)
 
 export type BrokerConfigName = (typeof brokerConfigTable)[number]['name']

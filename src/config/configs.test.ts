@@ -77,6 +77,8 @@ test("a topic without overrides has Kafka's defaults", () => {
     isCopyingOff: false,
     localRetentionMs: -2,
     localRetentionBytes: -2,
+    allowsDelays: false,
+    acceptsDeadLetters: false,
   })
 })
 
@@ -221,7 +223,9 @@ test('topic configs are taken and refused as Apache Kafka 4.3.1 takes and refuse
     for (const value of taken) assert.equal(topicError(name, value), null, `${name}=${value}`)
     for (const value of refused) assert.notEqual(topicError(name, value), null, `${name}=${value}`)
   }
-  for (const { name } of topicConfigTable) assert.ok(name in answers || name.startsWith('tidelog.'), name)
+  const sinceKafka44 = 'errors.deadletterqueue.group.enable'
+  for (const { name } of topicConfigTable)
+    assert.ok(name in answers || name.startsWith('tidelog.') || name === sinceKafka44, name)
 })
 
 test('two bounds that contradict each other are refused, whether they are given or the defaults', () => {

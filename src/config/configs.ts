@@ -254,6 +254,8 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     isCopyingOff: text('remote.log.copy.disable').toLowerCase() === 'true',
     localRetentionMs: number('local.retention.ms'),
     localRetentionBytes: number('local.retention.bytes'),
+    allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
+    acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
   }
 }
 
@@ -562,6 +564,6 @@ function unknownTopicConfig(name: string): string {
 }
 
 /** What a client sent is repeated to it, but not at any length. */
-function shorten(text: string): string {
+export function shorten(text: string): string {
   return text.length <= 100 ? text : `${text.slice(0, 100)}…`
 }

@@ -35,6 +35,8 @@ const changeable: Readonly<Record<string, Partial<DynamicDefinition>>> = {
   'remote.log.manager.copy.max.bytes.per.second': {},
   'remote.log.manager.fetch.max.bytes.per.second': {},
   'group.consumer.assignment.interval.ms': {},
+  'group.share.assignment.interval.ms': {},
+  'group.streams.assignment.interval.ms': {},
   'num.recovery.threads.per.data.dir': {},
   'transaction.partition.verification.enable': {},
 }
@@ -65,8 +67,8 @@ const throttles: readonly DynamicDefinition[] = [
 const withoutEffect = [
   ...rowsOf(
     { type: 'int', min: 0 },
-    `background.threads group.coordinator.cached.buffer.max.bytes group.share.assignment.interval.ms
-    group.streams.assignment.interval.ms log.cleaner.io.buffer.size log.cleaner.threads num.io.threads num.network.threads
+    `background.threads group.coordinator.cached.buffer.max.bytes
+    log.cleaner.io.buffer.size log.cleaner.threads num.io.threads num.network.threads
     num.replica.fetchers remote.log.manager.copier.thread.pool.size remote.log.manager.expiration.thread.pool.size
     remote.log.manager.follower.thread.pool.size remote.log.reader.threads share.coordinator.cached.buffer.max.bytes`,
   ),

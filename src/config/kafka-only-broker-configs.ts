@@ -40,24 +40,13 @@ const unused: Readonly<Record<string, string>> = {
     log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads`,
   'metrics are served at /metrics': `kafka.metrics.polling.interval.secs metrics.num.samples metrics.recording.level
     metrics.sample.window.ms telemetry.max.bytes`,
-  'the consumer group protocol of KIP-848 is not supported yet': `group.consumer.max.assignment.interval.ms
-    group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms group.consumer.max.size
-    group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms`,
-  'share groups are not supported yet': `group.share.assignment.interval.ms group.share.assignors group.share.delivery.count.limit
-    group.share.max.assignment.interval.ms group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
-    group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
-    group.share.max.share.sessions group.share.min.assignment.interval.ms group.share.min.delivery.count.limit
-    group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms
-    group.share.min.session.timeout.ms group.share.partition.max.record.locks group.share.record.lock.duration.ms
-    share.coordinator.append.linger.ms share.coordinator.cached.buffer.max.bytes share.coordinator.load.buffer.size
+  'share groups have one assignor': 'group.share.assignors',
+  'the group coordinator stores the state of share groups': `share.coordinator.append.linger.ms
+    share.coordinator.cached.buffer.max.bytes share.coordinator.load.buffer.size
     share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.topic.compression.codec
     share.coordinator.state.topic.min.isr share.coordinator.state.topic.num.partitions
     share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes
     share.coordinator.write.timeout.ms`,
-  'streams groups are not supported yet': `group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms
-    group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
-    group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
-    group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.session.timeout.ms`,
   'tiered storage is built in, and needs no plugins, thread pools or metadata topic': `follower.fetch.last.tiered.offset.enable
     remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
     remote.log.manager.copier.thread.pool.size remote.log.manager.copy.quota.window.num

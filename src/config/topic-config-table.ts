@@ -115,6 +115,13 @@ export const topicConfigTable = [
     doc: 'How long a compacted topic keeps a tombstone, counted from its first compaction.',
   },
   {
+    name: 'errors.deadletterqueue.group.enable',
+    type: 'boolean',
+    default: 'false',
+    synonyms: [],
+    doc: 'Whether share groups may write dead letters to this topic.',
+  },
+  {
     name: 'file.delete.delay.ms',
     type: 'long',
     default: '60000',
@@ -356,6 +363,13 @@ export const topicConfigTable = [
     oneOf: ['sticky', 'rotate'],
     synonyms: [same('tidelog.segment.writer', 'sticky')],
     doc: "Which node leads the next segment when one is full: `sticky` keeps the same node, `rotate` moves on to the next. In a cluster, the text protocol's `REGISTER` creates topics with `rotate`.",
+  },
+  {
+    name: 'tidelog.share.delay.enable',
+    type: 'boolean',
+    default: 'false',
+    synonyms: [],
+    doc: 'Whether share groups receive a record only after the time in its header `tidelog-deliver-after` (milliseconds since 1970).',
   },
   {
     name: 'unclean.leader.election.enable',

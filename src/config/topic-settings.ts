@@ -49,4 +49,8 @@ export interface TopicSettings {
   /** What stays on disk of what the store has; -1 for all. */
   readonly localRetentionMs: number
   readonly localRetentionBytes: number
+  /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */
+  readonly allowsDelays: boolean
+  /** `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic. */
+  readonly acceptsDeadLetters: boolean
 }

@@ -63,6 +63,7 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
   'changeAcls',
   'changeQuotas',
   'configureBrokers',
+  'configureGroup',
 ] as const)
 
 export class StoredMetadata {

@@ -192,6 +192,7 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.era = era
   metadata.security.putAll(copy.security)
   metadata.brokerConfigs = copy.brokerConfigs
+  for (const [groupId, record] of copy.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
   // None is open. The records of those that are taken in keep the shared objects that ranges lie in.
   for (const [id, journal] of copy.journals.records) metadata.journals.records.set(id, journal)
   for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)

@@ -73,10 +73,13 @@ describe('a lost disk', () => {
       version: 0,
       configs: [{ name: 'log.retention.ms', value: '-1' }],
     })
+    const order = { name: 'tidelog.share.order', value: 'key' }
+    lost.cluster.apply({ do: 'configureGroup', groupId: 'senders', version: 0, configs: [order], groupsMax: 1 })
     await lost.copy(25)
     const io = ioOf(lost.store)
     await restoreDisk(io, clusterId, null)
     const after = await stateOf(io.disk)
+    assert.deepEqual([...after.groupConfigs.of('senders').configs], [[order.name, order.value]])
     assert.deepEqual([...after.lostDisks], [givenUp])
     assert.deepEqual(after.brokerConfigs, {
       version: 1,
@@ -91,7 +94,7 @@ describe('a lost disk', () => {
     // Who adds a part says in `restoredMetadata` what becomes of it, and then names it here.
     assert.equal(
       Object.keys(after).join(' '),
-      'nodes removedNodes lostDisks peers retiredDisks departedNodes topics byName outcomes loads condemned journals storeUrl era restoredFrom isStateless nextSegmentId nextProducerId featureLevel brokerConfigs applied security',
+      'nodes removedNodes lostDisks peers retiredDisks departedNodes topics byName outcomes loads condemned journals storeUrl era restoredFrom isStateless nextSegmentId nextProducerId featureLevel brokerConfigs applied security groupConfigs',
     )
   })
 

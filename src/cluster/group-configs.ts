@@ -1,0 +1,65 @@
+/**
+ * Group configs in the metadata, so that every partition leader has them. The state machine only stores the text. The proposer has
+ * validated it, and `config/group-configs.ts` says what it means. As in Kafka, configs are independent of whether their group exists.
+ */
+import type { CommandOf } from './commands.ts'
+import { done, type Outcome, refused } from './outcome.ts'
+
+/** Never changed in place: a reader notices a change by the identity. */
+export interface GroupConfigRecord {
+  /** The number of the command that stored it; 0 for a group without configs. */
+  readonly version: number
+  readonly configs: ReadonlyMap<string, string>
+}
+
+const unconfigured: GroupConfigRecord = { version: 0, configs: new Map() }
+
+export class StoredGroupConfigs {
+  readonly #records = new Map<string, GroupConfigRecord>()
+  readonly #account: (entry: string, sign: 1 | -1) => void
+  #changes = 0
+
+  /** `account` is told of each record that is added (1) or removed (-1), for the checksum. */
+  constructor(account: (entry: string, sign: 1 | -1) => void) {
+    this.#account = account
+  }
+
+  /** Only groups that have configs. */
+  get records(): ReadonlyMap<string, GroupConfigRecord> {
+    return this.#records
+  }
+
+  /** Rises with every change of this object. It is not part of the replicated state. */
+  get changes(): number {
+    return this.#changes
+  }
+
+  of(groupId: string): GroupConfigRecord {
+    return this.#records.get(groupId) ?? unconfigured
+  }
+
+  /** `number`: that of this command among all that were applied. */
+  configure({ groupId, version, configs, groupsMax }: CommandOf<'configureGroup'>, number: number): Outcome {
+    const before = this.of(groupId)
+    if (version !== before.version) return refused('STALE', `the group's configs are at version ${before.version}`)
+    if (before === unconfigured && configs.length > 0 && this.#records.size >= groupsMax)
+      return refused('INVALID', `${groupsMax} groups have configs`)
+    this.put(groupId, { version: number, configs: new Map(configs.map(({ name, value }) => [name, value])) })
+    return done()
+  }
+
+  put(groupId: string, record: GroupConfigRecord): void {
+    const before = this.#records.get(groupId)
+    if (before !== undefined) this.#account(entryOf(groupId, before), -1)
+    this.#changes++
+    if (record.configs.size === 0) {
+      this.#records.delete(groupId)
+      return
+    }
+    this.#records.set(groupId, record)
+    this.#account(entryOf(groupId, record), 1)
+  }
+}
+
+const entryOf = (groupId: string, { version, configs }: GroupConfigRecord) =>
+  JSON.stringify([groupId, version, ...configs])

@@ -1,0 +1,224 @@
+/**
+ * Every config of groups, and the broker configs that give them their defaults and bounds: Kafka's under Kafka's names, ours under
+ * `tidelog.`. `group-configs.ts` gives the rows their meaning.
+ */
+import type { ConfigDefinition } from './topic-config-table.ts'
+
+/** The kinds of groups whose members are managed by heartbeats alone. */
+export type HeartbeatProtocol = 'consumer' | 'share' | 'streams'
+
+type BrokerName = `group.${HeartbeatProtocol}.${string}` | `errors.deadletterqueue.${string}`
+type BrokerRow = ConfigDefinition & { readonly name: BrokerName }
+
+export interface GroupConfigDefinition extends ConfigDefinition {
+  readonly default: string
+  /** The broker config that provides the default. */
+  readonly synonym?: BrokerName
+  /** The broker configs that bound a group's own value. */
+  readonly lowerBound?: BrokerRow
+  readonly upperBound?: BrokerRow
+}
+
+interface Inherited {
+  readonly default: number
+  /** The least value that makes sense, whatever the broker's bounds are. */
+  readonly min: number
+  readonly lowerBound?: number
+  readonly upperBound?: number
+  readonly doc: string
+}
+
+/** An integer config whose default is the broker's `group.NAME`, bounded by `group.PROTOCOL.min.…` and `group.PROTOCOL.max.…`. */
+function inherited<const Name extends `${HeartbeatProtocol}.${string}`>(name: Name, row: Inherited) {
+  const { min, lowerBound, upperBound, doc } = row
+  const bound = (side: 'min' | 'max', value: number): BrokerRow => ({
+    name: `group.${name.replace(/\.(?:num\.)?/, `.${side}.`)}` as BrokerName,
+    type: 'int',
+    default: String(value),
+    min,
+    doc: `The ${side}imum value of the group config ${name}.`,
+  })
+  return {
+    name,
+    type: 'int',
+    default: String(row.default),
+    min,
+    synonym: `group.${name}` as BrokerName,
+    ...(lowerBound === undefined ? {} : { lowerBound: bound('min', lowerBound) }),
+    ...(upperBound === undefined ? {} : { upperBound: bound('max', upperBound) }),
+    doc,
+  } as const
+}
+
+function membershipRows<const Protocol extends HeartbeatProtocol>(protocol: Protocol) {
+  return [
+    inherited(`${protocol}.assignment.interval.ms`, {
+      default: 1000,
+      min: 0,
+      lowerBound: 0,
+      upperBound: 15_000,
+      doc: `The minimum time between two assignments of a ${protocol} group.`,
+    }),
+    inherited(`${protocol}.heartbeat.interval.ms`, {
+      default: 5000,
+      min: 1,
+      lowerBound: 5000,
+      upperBound: 15_000,
+      doc: `How often the members of a ${protocol} group send heartbeats.`,
+    }),
+    inherited(`${protocol}.session.timeout.ms`, {
+      default: 45_000,
+      min: 1,
+      lowerBound: 45_000,
+      upperBound: 60_000,
+      doc: `How long a member of a ${protocol} group stays a member without a heartbeat.`,
+    }),
+  ]
+}
+
+const rows = [
+  ...membershipRows('consumer'),
+  ...membershipRows('share'),
+  ...membershipRows('streams'),
+  {
+    name: 'errors.deadletterqueue.copy.record.enable',
+    type: 'boolean',
+    default: 'false',
+    doc: 'Whether a dead letter has the key, value and headers of the failed record, besides the headers that identify it.',
+  },
+  {
+    name: 'errors.deadletterqueue.topic.name',
+    type: 'string',
+    default: '',
+    doc: "The topic for a share group's dead letters: records that were rejected or reached the delivery limit. Empty for none.",
+  },
+  {
+    name: 'share.auto.offset.reset',
+    type: 'string',
+    default: 'latest',
+    doc: 'Where a share group starts in a partition that is new to it: `earliest`, `latest`, or `by_duration:` and an ISO 8601 duration, such as `by_duration:PT12H`.',
+  },
+  inherited('share.delivery.count.limit', {
+    default: 5,
+    min: 1,
+    lowerBound: 1,
+    upperBound: 1000,
+    doc: 'The maximum number of deliveries of a record to a share group.',
+  }),
+  {
+    name: 'share.isolation.level',
+    type: 'string',
+    default: 'read_uncommitted',
+    oneOf: ['read_committed', 'read_uncommitted'],
+    doc: 'Whether a share group receives the records of open and aborted transactions.',
+  },
+  inherited('share.partition.max.record.locks', {
+    default: 2000,
+    min: 1,
+    lowerBound: 1,
+    upperBound: 1_000_000,
+    doc: 'The maximum number of records of one partition that a share group has locked at a time.',
+  }),
+  inherited('share.record.lock.duration.ms', {
+    default: 30_000,
+    min: 1,
+    lowerBound: 100,
+    upperBound: 43_200_000,
+    doc: 'How long a delivered record stays locked unless its consumer acknowledges it or renews the lock.',
+  }),
+  {
+    name: 'share.renew.acknowledge.enable',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether the consumers of a share group may renew locks.',
+  },
+  inherited('streams.initial.rebalance.delay.ms', {
+    default: 3000,
+    min: 0,
+    doc: 'How long a new streams group waits for more members before its first assignment.',
+  }),
+  inherited('streams.num.standby.replicas', {
+    default: 0,
+    min: 0,
+    upperBound: 2,
+    doc: 'The number of standby replicas of each stateful task of a streams group.',
+  }),
+  {
+    name: 'tidelog.share.order',
+    type: 'string',
+    default: 'none',
+    oneOf: ['none', 'key'],
+    doc: 'With `key`, a share group receives a record only after it has finished all earlier records of that key in the partition.',
+  },
+  {
+    name: 'tidelog.share.retry.backoff.max.ms',
+    type: 'int',
+    default: '900000',
+    min: 0,
+    doc: 'The limit up to which tidelog.share.retry.backoff.ms doubles.',
+  },
+  {
+    name: 'tidelog.share.retry.backoff.ms',
+    type: 'int',
+    default: '0',
+    min: 0,
+    doc: 'How long a record waits after its first failed delivery to a share group. The wait doubles with each failure, with jitter.',
+  },
+] as const satisfies readonly GroupConfigDefinition[]
+
+export type GroupConfigName = (typeof rows)[number]['name']
+
+/** In order of name. */
+export const groupConfigTable: readonly GroupConfigDefinition[] = rows.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+
+const sizeRow = (protocol: HeartbeatProtocol, members: number): BrokerRow => ({
+  name: `group.${protocol}.max.size`,
+  type: 'int',
+  default: String(members),
+  min: 1,
+  doc: `The maximum number of members of a ${protocol} group.`,
+})
+
+export const groupBrokerConfigTable: readonly BrokerRow[] = [
+  ...groupConfigTable.flatMap(({ synonym, lowerBound, upperBound, ...row }) =>
+    synonym === undefined ? [] : [{ ...row, name: synonym }, lowerBound ?? [], upperBound ?? []].flat(),
+  ),
+  sizeRow('consumer', 2_147_483_647),
+  sizeRow('share', 200),
+  sizeRow('streams', 2_147_483_647),
+  {
+    name: 'errors.deadletterqueue.auto.create.topics.enable',
+    type: 'boolean',
+    default: 'false',
+    doc: "Whether the broker creates a share group's dead letter topic if it does not exist.",
+  },
+  {
+    name: 'errors.deadletterqueue.topic.name.prefix',
+    type: 'string',
+    default: 'dlq.',
+    doc: 'The required prefix of dead letter topics; empty to allow any name.',
+  },
+  {
+    name: 'group.consumer.assignors',
+    type: 'list',
+    default: 'uniform,range',
+    doc: 'The assignors that consumers may choose with group.remote.assignor; the first is the default. Other names than `uniform` and `range` are ignored.',
+  },
+  {
+    name: 'group.consumer.migration.policy',
+    type: 'string',
+    default: 'bidirectional',
+    items: {
+      form: 'one of bidirectional, upgrade, downgrade, disabled',
+      pattern: /^(?:bidirectional|upgrade|downgrade|disabled)$/i,
+    },
+    doc: 'Whether a classic group with members may become a consumer group: `bidirectional` and `upgrade` allow it. A group only turns back when it is empty.',
+  },
+  {
+    name: 'group.share.max.share.sessions',
+    type: 'int',
+    default: '2000',
+    min: 1,
+    doc: 'The maximum number of share sessions on a broker.',
+  },
+]

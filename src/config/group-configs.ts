@@ -1,0 +1,216 @@
+/**
+ * What group configs mean. A group's own value wins over the broker's dynamic config, the broker's config from the start and the
+ * built-in default, in that order. A group's own value is validated against the broker's bounds when it is set, and capped to them when
+ * it is read, because the bounds may differ after a restart.
+ */
+import { type BrokerConfigs, brokerDefinition, checkValue, listItems, shorten, toNumber } from './configs.ts'
+import {
+  type GroupConfigDefinition,
+  type GroupConfigName,
+  groupConfigTable,
+  type HeartbeatProtocol,
+} from './group-config-table.ts'
+import { nearestName } from './nearest-name.ts'
+import { topicNameProblem } from './topic-names.ts'
+
+/** The configs of one group, for whichever kind it is, together with the broker's limits for groups. */
+export interface GroupConfig {
+  readonly consumer: ConsumerGroupConfig
+  readonly share: ShareGroupConfig
+  readonly streams: StreamsGroupConfig
+}
+
+export interface MembershipConfig {
+  readonly sessionTimeoutMs: number
+  /** Less than the session timeout, unless that is 1. */
+  readonly heartbeatIntervalMs: number
+  readonly assignmentIntervalMs: number
+  readonly sizeMax: number
+}
+
+const consumerAssignorNames = ['uniform', 'range'] as const
+export type ConsumerAssignorName = (typeof consumerAssignorNames)[number]
+
+export interface ConsumerGroupConfig extends MembershipConfig {
+  /** Never empty; the first is the default. */
+  readonly assignors: readonly ConsumerAssignorName[]
+  /** `group.consumer.migration.policy` lets a classic group with members become a consumer group. */
+  readonly allowsUpgrade: boolean
+}
+
+export type ShareOffsetReset =
+  | { readonly to: 'earliest' | 'latest' }
+  | { readonly to: 'duration'; readonly durationMs: number }
+
+export interface ShareGroupConfig extends MembershipConfig {
+  readonly deliveryCountLimit: number
+  readonly lockDurationMs: number
+  /** Of one partition. */
+  readonly locksMax: number
+  readonly offsetReset: ShareOffsetReset
+  readonly readsCommitted: boolean
+  readonly allowsRenewal: boolean
+  readonly backoffMs: number
+  /** At least `backoffMs`. */
+  readonly backoffMsMax: number
+  readonly order: 'none' | 'key'
+  /** Null for a group without a dead letter topic. */
+  readonly deadLetters: DeadLetterConfig | null
+  /** Of the broker, for all groups together. */
+  readonly sessionsMax: number
+}
+
+export interface DeadLetterConfig {
+  readonly topic: string
+  readonly copiesRecord: boolean
+  /** What the broker requires the topic's name to begin with. As in Kafka, this is checked when a letter is written. */
+  readonly requiredPrefix: string
+  readonly createsTopic: boolean
+}
+
+export interface StreamsGroupConfig extends MembershipConfig {
+  readonly standbyReplicas: number
+  readonly initialRebalanceDelayMs: number
+}
+
+type Overrides = ReadonlyMap<string, string>
+export type BrokerLayers = Pick<BrokerConfigs, 'given' | 'dynamic'>
+
+const definitions: ReadonlyMap<string, GroupConfigDefinition> = new Map(groupConfigTable.map(row => [row.name, row]))
+const protocols: readonly HeartbeatProtocol[] = ['consumer', 'share', 'streams']
+
+/** Overrides were validated when they were stored. One that this version does not know is ignored. */
+export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map()): GroupConfig {
+  const text = (name: GroupConfigName) => effectiveValue(broker, overrides, definitions.get(name)!)
+  const number = (name: GroupConfigName) => toNumber(text(name))
+  const membership = (protocol: HeartbeatProtocol): MembershipConfig => {
+    const sessionTimeoutMs = number(`${protocol}.session.timeout.ms`)
+    const intervalMs = number(`${protocol}.heartbeat.interval.ms`)
+    return {
+      sessionTimeoutMs,
+      // Earlier releases started with any combination of the broker's two configs, so this one does, too.
+      heartbeatIntervalMs: intervalMs < sessionTimeoutMs ? intervalMs : Math.ceil(sessionTimeoutMs / 3),
+      assignmentIntervalMs: number(`${protocol}.assignment.interval.ms`),
+      sizeMax: toNumber(brokerValue(broker, `group.${protocol}.max.size`)),
+    }
+  }
+  const backoffMs = number('tidelog.share.retry.backoff.ms')
+  const deadLetters = {
+    topic: text('errors.deadletterqueue.topic.name'),
+    copiesRecord: isTrue(text('errors.deadletterqueue.copy.record.enable')),
+    requiredPrefix: brokerValue(broker, 'errors.deadletterqueue.topic.name.prefix'),
+    createsTopic: isTrue(brokerValue(broker, 'errors.deadletterqueue.auto.create.topics.enable')),
+  }
+  return {
+    consumer: {
+      ...membership('consumer'),
+      assignors: assignorsIn(brokerValue(broker, 'group.consumer.assignors')),
+      allowsUpgrade: /^(?:bidirectional|upgrade)$/i.test(brokerValue(broker, 'group.consumer.migration.policy')),
+    },
+    share: {
+      ...membership('share'),
+      deliveryCountLimit: number('share.delivery.count.limit'),
+      lockDurationMs: number('share.record.lock.duration.ms'),
+      locksMax: number('share.partition.max.record.locks'),
+      offsetReset: parseOffsetReset(text('share.auto.offset.reset')) ?? { to: 'latest' },
+      readsCommitted: text('share.isolation.level') === 'read_committed',
+      allowsRenewal: isTrue(text('share.renew.acknowledge.enable')),
+      backoffMs,
+      backoffMsMax: Math.max(backoffMs, number('tidelog.share.retry.backoff.max.ms')),
+      order: text('tidelog.share.order') === 'key' ? 'key' : 'none',
+      deadLetters: deadLetters.topic === '' ? null : deadLetters,
+      sessionsMax: toNumber(brokerValue(broker, 'group.share.max.share.sessions')),
+    },
+    streams: {
+      ...membership('streams'),
+      standbyReplicas: number('streams.num.standby.replicas'),
+      initialRebalanceDelayMs: number('streams.initial.rebalance.delay.ms'),
+    },
+  }
+}
+
+export function groupDefinition(name: string): GroupConfigDefinition | undefined {
+  return definitions.get(name)
+}
+
+/** The value that holds for a group with these overrides. */
+export function effectiveValue(broker: BrokerLayers, overrides: Overrides, row: GroupConfigDefinition): string {
+  const own = overrides.get(row.name)
+  if (own === undefined) return row.synonym === undefined ? row.default : brokerValue(broker, row.synonym)
+  const { min, max } = boundsOf(broker, row)
+  return Number(own) > max ? String(max) : Number(own) < min ? String(min) : own
+}
+
+/** Why a group config cannot be set to this value, as a sentence; null if it can. */
+export function groupConfigProblem(broker: BrokerLayers, name: string, text: string): string | null {
+  const row = definitions.get(name)
+  if (row === undefined) {
+    const nearest = nearestName(name, definitions.keys())
+    return `Unknown group config name: ${shorten(name)}${nearest === null ? '.' : `; did you mean ${nearest}?`}`
+  }
+  const malformed = checkValue(row, text)
+  if (malformed !== null) return malformed
+  const problem = valueProblem(broker, row, text.trim())
+  return problem === null ? null : `Invalid value '${shorten(text)}' for ${name}: ${problem}`
+}
+
+/** What is wrong with a group's valid overrides together, as a sentence; null if nothing is. */
+export function groupConfigConflict(broker: BrokerLayers, overrides: Overrides): string | null {
+  const number = (name: GroupConfigName) => toNumber(effectiveValue(broker, overrides, definitions.get(name)!))
+  for (const protocol of protocols) {
+    const [session, heartbeat] = [`${protocol}.session.timeout.ms`, `${protocol}.heartbeat.interval.ms`] as const
+    if ((overrides.has(session) || overrides.has(heartbeat)) && number(session) <= number(heartbeat))
+      return `${session} (${number(session)}) must be greater than ${heartbeat} (${number(heartbeat)}).`
+  }
+  const [first, limit] = ['tidelog.share.retry.backoff.ms', 'tidelog.share.retry.backoff.max.ms'] as const
+  if (overrides.has(limit) && number(first) > number(limit))
+    return `${first} (${number(first)}) is more than ${limit} (${number(limit)}).`
+  return null
+}
+
+function valueProblem(broker: BrokerLayers, row: GroupConfigDefinition, value: string): string | null {
+  if (row.name === 'share.auto.offset.reset' && parseOffsetReset(value) === null)
+    return 'it must be earliest, latest or by_duration:PnDTnHnMn.nS, such as by_duration:PT12H.'
+  if (row.name === 'errors.deadletterqueue.topic.name' && value !== '')
+    return value.startsWith('__') ? "it must not start with '__'." : topicNameProblem(value)
+  const { min, max } = boundsOf(broker, row)
+  if (Number(value) < min) return `it must be at least ${min} (the broker's ${row.lowerBound?.name}).`
+  if (Number(value) > max) return `it must be at most ${max} (the broker's ${row.upperBound?.name}).`
+  return null
+}
+
+function boundsOf(broker: BrokerLayers, { lowerBound, upperBound }: GroupConfigDefinition) {
+  return {
+    min: lowerBound === undefined ? Number.NEGATIVE_INFINITY : toNumber(brokerValue(broker, lowerBound.name)),
+    max: upperBound === undefined ? Number.POSITIVE_INFINITY : toNumber(brokerValue(broker, upperBound.name)),
+  }
+}
+
+function brokerValue({ dynamic, given }: BrokerLayers, name: string): string {
+  return dynamic.node.get(name) ?? dynamic.cluster.get(name) ?? given.get(name) ?? brokerDefinition(name)!.default!
+}
+
+const isTrue = (text: string) => text.toLowerCase() === 'true'
+
+/** Kafka also takes the class names of its assignors. */
+function assignorsIn(text: string): readonly ConsumerAssignorName[] {
+  const names = listItems(text).map(item =>
+    item.replace(/^org\.apache\.kafka\.coordinator\.group\.assignor\.(\w+)Assignor$/, '$1').toLowerCase(),
+  )
+  const known = [...new Set(names)].flatMap(name => consumerAssignorNames.find(one => one === name) ?? [])
+  return known.length > 0 ? known : consumerAssignorNames
+}
+
+/** Days, hours, minutes and seconds, as Java's `Duration` reads them; at least one of them, and none negative. */
+const durationPattern =
+  /^\+?P(?!$)(?:(\d{1,9})D)?(?:T(?!$)(?:(\d{1,9})H)?(?:(\d{1,12})M)?(?:(\d{1,12}(?:[.,]\d{0,9})?)S)?)?$/i
+
+function parseOffsetReset(text: string): ShareOffsetReset | null {
+  if (text === 'earliest' || text === 'latest') return { to: text }
+  const prefix = 'by_duration:'
+  const match = text.startsWith(prefix) ? durationPattern.exec(text.slice(prefix.length)) : null
+  if (match === null) return null
+  const part = (index: number) => Number(match[index]?.replace(',', '.') ?? 0)
+  const seconds = ((part(1) * 24 + part(2)) * 60 + part(3)) * 60 + part(4)
+  return { to: 'duration', durationMs: Math.min(Number.MAX_SAFE_INTEGER, Math.round(seconds * 1000)) }
+}

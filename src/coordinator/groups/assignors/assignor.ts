@@ -1,0 +1,46 @@
+/** What all assignors share. An assignor is a pure function: its result does not depend on the order of members or topics. */
+
+/** Partition numbers by topic. The caller chooses the key of a topic; normally it is the topic's id. */
+export type Assignment = ReadonlyMap<string, ReadonlySet<number>>
+
+export interface AssignorMember {
+  readonly memberId: string
+  /** Of a static member. */
+  readonly instanceId?: string | null
+  /** The keys of the subscribed topics. Those without a partition count are ignored. */
+  readonly topics: ReadonlySet<string> | readonly string[]
+  /** The member's target from the previous run. It may name partitions that are gone or no longer subscribed. */
+  readonly previous: Assignment
+}
+
+/** By member id. Every member has an entry, and no topic in it has an empty set. */
+export type Targets = Map<string, Map<string, Set<number>>>
+
+export type Assignor = (members: readonly AssignorMember[], partitionCounts: ReadonlyMap<string, number>) => Targets
+
+export const compareText = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
+
+export function emptyTargets(members: readonly AssignorMember[]): Targets {
+  return new Map(members.map(({ memberId }) => [memberId, new Map()]))
+}
+
+export function assign(targets: Targets, { memberId }: AssignorMember, topic: string, partition: number): void {
+  const target = targets.get(memberId)!
+  target.set(topic, (target.get(topic) ?? new Set<number>()).add(partition))
+}
+
+/** For each topic that has partitions, in order of key: the positions of its subscribers among the members, ascending. */
+export function subscribersByTopic(
+  members: readonly AssignorMember[],
+  partitionCounts: ReadonlyMap<string, number>,
+): Map<string, number[]> {
+  const subscribers = new Map<string, number[]>()
+  members.forEach((member, position) => {
+    for (const topic of member.topics) {
+      const known = subscribers.get(topic)
+      if (known === undefined && (partitionCounts.get(topic) ?? 0) > 0) subscribers.set(topic, [position])
+      else if (known !== undefined && known.at(-1) !== position) known.push(position)
+    }
+  })
+  return new Map([...subscribers].sort(([a], [b]) => compareText(a, b)))
+}
