@@ -35,8 +35,12 @@ interface ApacheKafka {
   restart(): Promise<void>
 }
 
-/** Scenarios wait for compaction. */
-const set = { 'log.cleaner.backoff.ms': '200' }
+/** Scenarios wait for compaction, and for the sessions of killed members to end. */
+const set = {
+  'log.cleaner.backoff.ms': '200',
+  'group.streams.min.session.timeout.ms': '6000',
+  'group.streams.min.heartbeat.interval.ms': '500',
+}
 
 export async function startTidelog(): Promise<Broker> {
   const dir = await tempDir()

@@ -25,7 +25,16 @@ export class JavaProgram implements AsyncDisposable {
     return this.#child.exitCode !== null || this.#child.signalCode !== null
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  /** Writes a line to its standard input. */
+  tell(line: string): void {
+    this.#child.stdin?.write(`${line}\n`)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.kill()
+  }
+
+  async kill(): Promise<void> {
     if (this.hasEnded) return
     const exited = once(this.#child, 'exit')
     this.#child.kill('SIGKILL')

@@ -14,6 +14,7 @@ import { performance } from './checks/performance.ts'
 import { recompressed } from './checks/recompressed.ts'
 import { recordOffsets } from './checks/record-offsets.ts'
 import { security } from './checks/security.ts'
+import { streamsGroups } from './checks/streams-groups.ts'
 import { tiered } from './checks/tiered.ts'
 import { topics } from './checks/topics.ts'
 import { transactions } from './checks/transactions.ts'
@@ -27,6 +28,7 @@ const PLAYS: readonly Play[] = [
   configs,
   dynamicConfigs,
   consumerGroups,
+  streamsGroups,
   recordOffsets,
   cluster,
   consoles,

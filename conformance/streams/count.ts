@@ -15,7 +15,7 @@ import { JavaProgram } from '../java/program.ts'
 import { serves } from '../scenarios/served.ts'
 import { committedRecords, leaderOf } from '../scenarios/stored.ts'
 
-const PARTITIONS = 3
+export const PARTITIONS = 3
 const ROUNDS = 3
 const LINES = 300
 /** After a kill: what was under way is noticed by its timeout of 10 s, which is looked for every 10 s. */
@@ -35,8 +35,7 @@ export async function countExactly(context: CheckContext, args: readonly string[
   for (let round = 0; round < ROUNDS; round++) {
     await feed.lines(LINES)
     if (round > 0) await broker.restart?.()
-    await arrived(context, `${prefix}-words`, feed.words, program)
-    await arrived(context, `${prefix}-windows`, feed.windows, program)
+    await feed.counted(() => program.output)
   }
 }
 
@@ -46,7 +45,7 @@ async function arrived(
   { broker, signal }: CheckContext,
   topic: string,
   due: Counts,
-  program: JavaProgram,
+  output: () => string,
 ): Promise<void> {
   const total = [...due.values()].reduce((sum, count) => sum + count, 0)
   let found: { readonly key: string; readonly value: string }[] = []
@@ -64,7 +63,7 @@ async function arrived(
       200,
     )
   } catch (error) {
-    throw new Difference(`${topic} has ${found.length} of ${total} updates: ${String(error)}\n${program.output}`)
+    throw new Difference(`${topic} has ${found.length} of ${total} updates: ${String(error)}\n${output()}`)
   }
   const counted = new Map<string, number>()
   for (const { key, value } of found) {
@@ -78,9 +77,9 @@ async function arrived(
 }
 
 /** What is said, and how often it should be counted. */
-class Feed {
-  readonly words = new Map<string, number>()
-  readonly windows = new Map<string, number>()
+export class Feed {
+  readonly #words = new Map<string, number>()
+  readonly #windows = new Map<string, number>()
   readonly #context: CheckContext
   readonly #prefix: string
   readonly #startMs = Math.floor(Date.now() / 1_000) * 1_000
@@ -107,11 +106,22 @@ class Feed {
       const speaker = i % speakers.length
       const timestampMs = this.#startMs + i * 20
       const line = [words[i % words.length]!, words[(i * 3 + 1) % words.length]!]
-      for (const word of line) add(this.words, `${countries[speaker]} ${word}`)
-      add(this.windows, `${speakers[speaker]} ${Math.floor(timestampMs / 1_000) * 1_000}`)
+      for (const word of line) add(this.#words, `${countries[speaker]} ${word}`)
+      add(this.#windows, `${speakers[speaker]} ${Math.floor(timestampMs / 1_000) * 1_000}`)
       return { key: speakers[speaker]!, value: line.join(' '), timestampMs }
     })
     await this.#write('lines', records)
+  }
+
+  /** A line that makes the application shut down. */
+  async fail(): Promise<void> {
+    await this.#write('lines', [{ key: speakers[0]!, value: 'fail', timestampMs: this.#startMs + this.#said * 20 }])
+  }
+
+  /** Waits until all lines so far are counted, and checks the counts. `output` is what the programs printed, for a failure. */
+  async counted(output: () => string): Promise<void> {
+    await arrived(this.#context, `${this.#prefix}-words`, this.#words, output)
+    await arrived(this.#context, `${this.#prefix}-windows`, this.#windows, output)
   }
 
   /** Those of a speaker to one partition, the same in both topics. */

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { Folders, Language } from '../harness/language.ts'
 import { JAVA_TOOLS, javaStep, whyTooOld } from '../java/maven.ts'
 import { countExactly } from './count.ts'
+import { countInStreamsGroup } from './streams-group.ts'
 
 const VERSION = '4.3.1'
 
@@ -18,9 +19,17 @@ export const language: Language = {
       version: VERSION,
       name: 'exactly_once_v2: a join, a count and a window, while the broker is killed',
       limitMs: 150_000,
-      run: context => countExactly(context, [`@${argumentsOf(folders)}`, '-Xmx256m', 'StreamsProgram']),
+      run: context => countExactly(context, programOf(folders)),
+    },
+    {
+      client: 'kafka-streams',
+      version: VERSION,
+      name: 'group.protocol=streams: the same with standby tasks, while instances and the broker are killed',
+      limitMs: 300_000,
+      run: context => countInStreamsGroup(context, programOf(folders)),
     },
   ],
 }
 
+const programOf = (folders: Folders) => [`@${argumentsOf(folders)}`, '-Xmx256m', 'StreamsProgram']
 const argumentsOf = ({ cache }: Folders): string => join(cache, 'streams.args')

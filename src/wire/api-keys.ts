@@ -76,6 +76,8 @@ import { renewDelegationTokenRequest, renewDelegationTokenResponse } from './mes
 import { saslAuthenticateRequest, saslAuthenticateResponse } from './messages/sasl-authenticate.ts'
 import { saslHandshakeRequest, saslHandshakeResponse } from './messages/sasl-handshake.ts'
 import { isFlexible, type Message } from './messages/schema.ts'
+import { streamsGroupDescribeRequest, streamsGroupDescribeResponse } from './messages/streams-group-describe.ts'
+import { streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse } from './messages/streams-group-heartbeat.ts'
 import { syncGroupRequest, syncGroupResponse } from './messages/sync-group.ts'
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from './messages/txn-offset-commit.ts'
 import { unregisterBrokerRequest, unregisterBrokerResponse } from './messages/unregister-broker.ts'
@@ -112,6 +114,11 @@ export const transactionApis = {
   writeTxnMarkers: api('WriteTxnMarkers', writeTxnMarkersRequest, writeTxnMarkersResponse),
   txnOffsetCommit: api('TxnOffsetCommit', txnOffsetCommitRequest, txnOffsetCommitResponse),
   describeTransactions: api('DescribeTransactions', describeTransactionsRequest, describeTransactionsResponse),
+} as const
+
+export const streamsApis = {
+  streamsGroupHeartbeat: api('StreamsGroupHeartbeat', streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
+  streamsGroupDescribe: api('StreamsGroupDescribe', streamsGroupDescribeRequest, streamsGroupDescribeResponse),
 } as const
 
 export const apis = {

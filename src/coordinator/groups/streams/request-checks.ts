@@ -1,0 +1,46 @@
+/** What a StreamsGroupHeartbeat must satisfy whatever the state of its group. The features that Kafka 4.3 refuses are refused here, too. */
+import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
+import { type Refused, refusal } from '../model/membership.ts'
+import { topologyProblem } from './topology.ts'
+
+export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused | null {
+  const invalid = unsupportedFeature(request) ?? malformation(request)
+  if (invalid !== null) return refusal('INVALID_REQUEST', invalid)
+  const problem = request.topology === null ? null : topologyProblem(request.topology)
+  return problem === null ? null : refusal('STREAMS_INVALID_TOPOLOGY', problem)
+}
+
+function unsupportedFeature(request: StreamsGroupHeartbeatRequest): string | null {
+  if (request.instanceId !== null) return 'Streams groups do not support static members; unset group.instance.id.'
+  if (request.taskOffsets !== null || request.taskEndOffsets !== null) return 'Task offsets are not supported.'
+  if ((request.warmupTasks?.length ?? 0) > 0) return 'Warm-up tasks are not supported.'
+  if (request.topology?.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0)) {
+    return 'Streams groups do not support patterns for source topics; use group.protocol=classic.'
+  }
+  return null
+}
+
+/** Keys of records have strings with an int16 length. */
+const idBytesMax = 0x7fff
+
+function malformation(request: StreamsGroupHeartbeatRequest): string | null {
+  const { groupId, memberId, memberEpoch, topology } = request
+  for (const [name, id] of [
+    ['GroupId', groupId],
+    ['MemberId', memberId],
+    ['RackId', request.rackId],
+  ] as const) {
+    if (id?.trim() === '') return `${name} must not be empty.`
+    if (Buffer.byteLength(id ?? '') > idBytesMax) return `${name} is longer than ${idBytesMax} bytes.`
+  }
+  // -2 is the leave of a static member.
+  if (memberEpoch < -1) return `MemberEpoch is ${memberEpoch}, but must be -1 or more.`
+  const owned = [request.activeTasks, request.standbyTasks, request.warmupTasks]
+  if (memberEpoch === 0) {
+    if (request.rebalanceTimeoutMs < 0) return 'A joining member must send RebalanceTimeoutMs.'
+    if (owned.some(tasks => tasks?.length !== 0)) return 'A joining member must send empty lists of tasks.'
+    return topology === null ? 'A joining member must send its topology.' : null
+  }
+  if (new Set(owned.map(tasks => tasks === null)).size > 1) return 'A member must send all lists of tasks or none.'
+  return topology === null ? null : 'Only a joining member may send a topology.'
+}

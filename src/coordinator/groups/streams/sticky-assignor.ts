@@ -1,0 +1,196 @@
+/**
+ * Assigns the tasks of a streams group. A member is a thread; the members of one process share their state directory.
+ *
+ * - Every task is active on one member, and the members' counts of active tasks differ by one at most.
+ * - Within that balance a task stays with its member, or else goes to a process that has its state.
+ * - A stateful task has as many standbys as are configured and as there are other processes. No process has a task twice.
+ */
+import { invariant } from '../../../base/invariant.ts'
+import { compareIds } from './topology.ts'
+import type { SubtopologyTasks } from './topology-layout.ts'
+
+/** Partition numbers by subtopology id. */
+export type Tasks = ReadonlyMap<string, ReadonlySet<number>>
+
+export interface TaskAssignment {
+  readonly active: Tasks
+  readonly standby: Tasks
+}
+
+export interface AssignorMember {
+  readonly memberId: string
+  readonly processId: string
+  readonly previous: TaskAssignment
+}
+
+/** One process of the application. */
+interface Instance {
+  readonly threads: Thread[]
+  /** How many more of its threads may have one active task above the even share. */
+  extras: number
+}
+
+interface Thread {
+  readonly member: AssignorMember
+  readonly instance: Instance
+  readonly active: Map<string, Set<number>>
+  readonly standby: Map<string, Set<number>>
+  load: number
+}
+
+interface Task {
+  readonly subtopologyId: string
+  readonly partition: number
+  readonly isStateful: boolean
+  /** The threads that had it before, by role. */
+  readonly previous: { readonly active: Thread[]; readonly standby: Thread[] }
+  /** The processes that have it now, in either role. */
+  readonly holders: Set<Instance>
+}
+
+type Role = keyof TaskAssignment
+
+export function assignTasks(
+  subtopologies: ReadonlyMap<string, Pick<SubtopologyTasks, 'count' | 'isStateful'>>,
+  members: readonly AssignorMember[],
+  standbyReplicas: number,
+): Map<string, TaskAssignment> {
+  const threads = threadsOf(members)
+  if (threads.length === 0) return new Map()
+  const tasks = tasksOf(subtopologies, threads)
+  const instances = new Set(threads.map(({ instance }) => instance))
+  assignActive(tasks, threads, instances)
+  assignStandby(tasks, threads, Math.min(standbyReplicas, instances.size - 1))
+  return new Map(threads.map(({ member, active, standby }) => [member.memberId, { active, standby }]))
+}
+
+/** The first thread of each process, then the second of each: dealing tasks in this order spreads them over the processes. */
+function threadsOf(members: readonly AssignorMember[]): Thread[] {
+  const instances = new Map<string, Instance>()
+  const ranks: Thread[][] = []
+  for (const member of members.toSorted((a, b) => compareIds(a.memberId, b.memberId))) {
+    const instance = instances.get(member.processId) ?? { threads: [], extras: 0 }
+    instances.set(member.processId, instance)
+    const thread = { member, instance, active: new Map(), standby: new Map(), load: 0 }
+    const rank = instance.threads.push(thread) - 1
+    ranks[rank] ??= []
+    ranks[rank].push(thread)
+  }
+  return ranks.flat()
+}
+
+function tasksOf(subtopologies: Parameters<typeof assignTasks>[0], threads: readonly Thread[]): Task[] {
+  const byId = new Map<string, Task[]>()
+  for (const [subtopologyId, { count, isStateful }] of [...subtopologies].sort(([a], [b]) => compareIds(a, b))) {
+    const task = (partition: number): Task => ({
+      subtopologyId,
+      partition,
+      isStateful,
+      previous: { active: [], standby: [] },
+      holders: new Set(),
+    })
+    byId.set(
+      subtopologyId,
+      Array.from({ length: count }, (_, partition) => task(partition)),
+    )
+  }
+  for (const thread of threads) {
+    for (const role of ['active', 'standby'] as const) {
+      for (const [id, partitions] of thread.member.previous[role]) {
+        for (const partition of partitions) byId.get(id)?.[partition]?.previous[role].push(thread)
+      }
+    }
+  }
+  return [...byId.values()].flat()
+}
+
+function assignActive(tasks: readonly Task[], threads: readonly Thread[], instances: ReadonlySet<Instance>): void {
+  const share = Math.floor(tasks.length / threads.length)
+  let extras = tasks.length % threads.length
+  for (const instance of instances) instance.extras = Math.ceil((extras * instance.threads.length) / threads.length)
+  const hasRoom = ({ load, instance }: Thread) => load < share || (load === share && extras > 0 && instance.extras > 0)
+  const take = (thread: Thread, task: Task) => {
+    if (thread.load === share) {
+      extras--
+      thread.instance.extras--
+    }
+    give(thread, task, 'active')
+  }
+
+  // By partition, so that a member that must give up tasks gives up some of each subtopology.
+  const byPartition = tasks.toSorted((a, b) => a.partition - b.partition)
+  const preferences = [({ previous }: Task) => previous.active, ({ previous }: Task) => previous.standby, withState]
+  for (const candidates of preferences) {
+    for (const task of byPartition) {
+      const thread = task.holders.size === 0 ? leastLoaded(candidates(task).filter(hasRoom)) : undefined
+      if (thread !== undefined) take(thread, task)
+    }
+  }
+
+  // The rest is dealt in rounds. A thread without room never has room again.
+  const rest = tasks.filter(task => task.holders.size === 0).reverse()
+  for (let open = threads.filter(hasRoom); rest.length > 0; open = open.filter(hasRoom)) {
+    invariant(open.length > 0, 'the shares of the members add up to the number of tasks')
+    for (const thread of open) if (rest.length > 0 && hasRoom(thread)) take(thread, rest.pop() as Task)
+  }
+}
+
+function assignStandby(tasks: readonly Task[], threads: readonly Thread[], replicas: number): void {
+  // Tasks that have moved keep their standbys first. A new process has those as active tasks, so it can only take the others.
+  const hasStayed = ({ previous, holders }: Task) =>
+    Number(previous.active.some(({ instance }) => holders.has(instance)))
+  const stateful = tasks.filter(task => task.isStateful).sort((a, b) => hasStayed(a) - hasStayed(b))
+  const loadMax = Math.ceil((tasks.length + stateful.length * replicas) / threads.length)
+  const needsMore = (task: Task) => task.holders.size <= replicas
+
+  for (const candidates of [({ previous }: Task) => previous.standby, withState]) {
+    for (const task of stateful) {
+      while (needsMore(task)) {
+        const thread = leastLoaded(
+          candidates(task).filter(each => each.load < loadMax && !task.holders.has(each.instance)),
+        )
+        if (thread === undefined) break
+        give(thread, task, 'standby')
+      }
+    }
+  }
+
+  const byLoad = threads.toSorted((a, b) => a.load - b.load)
+  for (const task of stateful) {
+    while (needsMore(task)) {
+      const index = byLoad.findIndex(({ instance }) => !task.holders.has(instance))
+      const thread = byLoad[index] as Thread
+      // Swapped with the last thread of equal load, it keeps the list sorted when its load grows by one.
+      const last = lastWithLoad(byLoad, thread.load)
+      byLoad[index] = byLoad[last] as Thread
+      byLoad[last] = thread
+      give(thread, task, 'standby')
+    }
+  }
+}
+
+/** The threads of the processes that had the task, and so have its state on disk. */
+function withState({ previous, isStateful }: Task): Thread[] {
+  return isStateful ? [...previous.active, ...previous.standby].flatMap(({ instance }) => instance.threads) : []
+}
+
+function leastLoaded(threads: readonly Thread[]): Thread | undefined {
+  return threads.reduce<Thread | undefined>((best, each) => (best && best.load <= each.load ? best : each), undefined)
+}
+
+function lastWithLoad(byLoad: readonly Thread[], load: number): number {
+  let [low, high] = [0, byLoad.length - 1]
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2)
+    if ((byLoad[middle] as Thread).load <= load) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+function give(thread: Thread, task: Task, role: Role): void {
+  const partitions = thread[role].get(task.subtopologyId) ?? new Set()
+  thread[role].set(task.subtopologyId, partitions.add(task.partition))
+  thread.load++
+  task.holders.add(thread.instance)
+}

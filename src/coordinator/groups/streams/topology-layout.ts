@@ -1,0 +1,92 @@
+/**
+ * A valid topology applied to the topics that exist: how many tasks each subtopology has, how many partitions each internal topic
+ * needs, and what keeps the group from running. The counts follow the rules of Kafka Streams, so an application finds the internal
+ * topics that it created under the classic protocol.
+ */
+import type { streamsStatusCodes } from '../../../wire/messages/streams-group-heartbeat.ts'
+import {
+  copartitionedTopics,
+  type InternalTopic,
+  inputsOf,
+  largest,
+  repartitionCounts,
+  type Topology,
+} from './topology.ts'
+
+export interface Status {
+  readonly code: keyof typeof streamsStatusCodes
+  readonly detail: string
+}
+
+export interface SubtopologyTasks {
+  readonly count: number
+  /** It has a changelog topic, so a standby task has state to keep. */
+  readonly isStateful: boolean
+  /** The topics that it consumes, with their partition counts. */
+  readonly inputs: ReadonlyMap<string, number>
+}
+
+export interface Layout {
+  /** Why no tasks can be assigned; null if the topology is ready. */
+  readonly problem: Status | null
+  /** By subtopology id. Empty unless the topology is ready. */
+  readonly tasks: ReadonlyMap<string, SubtopologyTasks>
+  /** Internal topics to create, with their partition counts. */
+  readonly missing: readonly InternalTopic[]
+}
+
+/** Undefined for a topic that does not exist. */
+type PartitionsOf = (topic: string) => number | undefined
+
+export function layOut(topology: Topology, partitionsOf: PartitionsOf): Layout {
+  const { subtopologies } = topology
+  const absent = subtopologies.flatMap(each => each.sourceTopics).filter(topic => partitionsOf(topic) === undefined)
+  if (absent.length > 0) return notReady('MISSING_SOURCE_TOPICS', `Source topics ${listed(absent)} are missing.`)
+
+  const needed = repartitionCounts(topology, topic => partitionsOf(topic) ?? 0)
+  const countOf = (topic: string) => partitionsOf(topic) ?? needed.get(topic) ?? 0
+  for (const { sources, repartitions } of subtopologies.flatMap(copartitionedTopics)) {
+    // The counts of source topics and those that the application set are given; the other topics adapt.
+    const given = new Map(sources.map(topic => [topic, countOf(topic)]))
+    for (const { name, partitions } of repartitions) if (partitions > 0) given.set(name, partitions)
+    if (new Set(given.values()).size > 1) {
+      const counts = listed([...given].map(([topic, count]) => `${topic} (${count})`))
+      return notReady('INCORRECTLY_PARTITIONED_TOPICS', `Topics ${counts} must have the same number of partitions.`)
+    }
+    const [count = largest(repartitions.map(({ name }) => countOf(name)))] = given.values()
+    for (const { name } of repartitions) needed.set(name, count)
+  }
+
+  const tasks = new Map<string, SubtopologyTasks>()
+  const internal: InternalTopic[] = []
+  for (const subtopology of subtopologies) {
+    const { subtopologyId, repartitionSourceTopics, stateChangelogTopics } = subtopology
+    const inputs = new Map(inputsOf(subtopology).map(topic => [topic, countOf(topic)]))
+    const count = largest([...inputs.values()])
+    tasks.set(subtopologyId, { count, inputs, isStateful: stateChangelogTopics.length > 0 })
+    for (const topic of repartitionSourceTopics) internal.push({ ...topic, partitions: needed.get(topic.name) ?? 0 })
+    for (const topic of stateChangelogTopics) internal.push({ ...topic, partitions: count })
+  }
+
+  const wrong = internal.find(({ name, partitions }) => (partitionsOf(name) ?? partitions) !== partitions)
+  if (wrong !== undefined) {
+    const detail = `Internal topic ${wrong.name} has ${partitionsOf(wrong.name)} partitions, but the topology needs ${wrong.partitions}.`
+    return notReady('INCORRECTLY_PARTITIONED_TOPICS', detail)
+  }
+  const missing = internal.filter(({ name }) => partitionsOf(name) === undefined)
+  if (missing.length === 0) return { problem: null, tasks, missing }
+  const detail = `Internal topics are missing: ${listed(missing.map(({ name }) => name))}`
+  return { ...notReady('MISSING_INTERNAL_TOPICS', detail), missing }
+}
+
+function notReady(code: Status['code'], detail: string): Layout {
+  return { problem: { code, detail }, tasks: new Map(), missing: [] }
+}
+
+const listedMax = 5
+
+/** The first few, for a message that every heartbeat repeats. */
+export function listed(items: readonly string[]): string {
+  const first = items.toSorted().slice(0, listedMax).join(', ')
+  return items.length > listedMax ? `${first} and ${items.length - listedMax} more` : first
+}
