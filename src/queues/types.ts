@@ -104,7 +104,8 @@ export interface Taken {
 /** Who acknowledges: a member of a share group, or the holder of a receipt. */
 export type Holder = { readonly member: string } | { readonly lockId: number }
 
-export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap'
+/** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
+export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack'
 
 export interface Acknowledgement extends Range {
   readonly type: AcknowledgeType
@@ -137,6 +138,6 @@ export interface Summary extends Totals {
   /** The first unfinished offset, or the frontier: Kafka's share-partition start offset. */
   readonly startOffset: number
   readonly frontier: number
-  /** The record whose timestamp gives the oldest age: the first one that is unfinished and not delayed. */
+  /** The record whose timestamp gives the oldest age: the first one that is ready or locked. */
   readonly oldestOffset: number | null
 }

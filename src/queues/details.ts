@@ -1,0 +1,270 @@
+/**
+ * Delivery counts, due times and dead-letter marks. Only offsets that have one take memory: a row of 12 bytes in the typed
+ * columns of their page. A heap orders the pages by their earliest due time.
+ */
+import { lowerBound, none, pageOf, pageSize } from './offset-set.ts'
+import { type Timed, TimeHeap } from './time-heap.ts'
+import type { Assignment, Details, Range } from './types.ts'
+
+export const plain: Details = { deliveryCount: 0, dueMs: 0, dead: null }
+
+export const isPlain = (details: Details): boolean => details.dueMs === 0 && flagsOf(details) === 0
+
+/** In the year 10889. Later times are cut to this one. */
+export const dueMsMax = 2 ** 48
+export const deliveryCountMax = 0x3fff
+
+const causes = [null, 'rejected', 'deliveryLimit'] as const
+export const flagsMax = deliveryCountMax * 4 + causes.length - 1
+
+/** The delivery count and the mark in 16 bits. */
+export const flagsOf = (details: Details): number => details.deliveryCount * 4 + causes.indexOf(details.dead)
+
+export function assignmentOf(from: number, to: number, flags: number, dueMs: number): Assignment {
+  return { from, to, deliveryCount: flags >>> 2, dueMs, dead: causes[flags & 3] ?? null }
+}
+
+const rowBytes = 12
+const pageOverheadBytes = 800
+
+export class DetailColumns {
+  readonly #pages = new Map<number, Columns>()
+  readonly #byDueTime = new TimeHeap<Columns>()
+  #memoryBytes = 0
+  #timedCount = 0
+  #deadCount = 0
+
+  get memoryBytes(): number {
+    return this.#memoryBytes
+  }
+
+  /** Offsets that have a due time, passed or not. */
+  get timedCount(): number {
+    return this.#timedCount
+  }
+
+  get deadCount(): number {
+    return this.#deadCount
+  }
+
+  /** No offset is due before this time. */
+  get earliestDueMs(): number {
+    return this.#byDueTime.first?.timeMs ?? none
+  }
+
+  /** The longest range that begins at `from`, has equal details and ends by `to`. It does not leave the page. */
+  runAt(from: number, to: number): Assignment {
+    const number = pageOf(from)
+    const base = number * pageSize
+    const end = Math.min(to - base, pageSize)
+    return this.#pages.get(number)?.runAt(from - base, end) ?? assignmentOf(from, base + end, 0, 0)
+  }
+
+  /** The runs that make up a range. The details may change between them. */
+  *runs(from: number, to: number): Generator<Assignment> {
+    for (let at = from; at < to; ) {
+      const run = this.runAt(at, to)
+      yield run
+      at = run.to
+    }
+  }
+
+  *deadRanges(): Generator<Range> {
+    for (const { base, deadCount } of this.#pages.values())
+      if (deadCount > 0) for (const run of this.runs(base, base + pageSize)) if (run.dead !== null) yield run
+  }
+
+  set(from: number, to: number, details: Details): void {
+    if (isPlain(details)) {
+      this.clear(from, to)
+      return
+    }
+    for (let number = pageOf(from); number * pageSize < to; number++) {
+      const page = this.#pages.get(number) ?? new Columns(number * pageSize)
+      this.#pages.set(number, page)
+      this.#account(page, -1)
+      page.set(Math.max(from - page.base, 0), Math.min(to - page.base, pageSize), flagsOf(details), details.dueMs)
+      if (details.dueMs > 0 && details.dueMs < page.timeMs) this.#byDueTime.set(page, details.dueMs)
+      this.#account(page, 1)
+    }
+  }
+
+  clear(from: number, to: number): void {
+    // The range may span far more pages than exist.
+    if (pageOf(to - 1) - pageOf(from) >= this.#pages.size)
+      for (const page of this.#pages.values()) this.#clear(page, from, to)
+    else
+      for (let number = pageOf(from); number * pageSize < to; number++) this.#clear(this.#pages.get(number), from, to)
+  }
+
+  /** In the page with the earliest time, drops the due times that have passed. Returns their offsets. */
+  takeDue(nowMs: number): Range[] {
+    const page = this.#byDueTime.first
+    if (page === undefined) return []
+    this.#account(page, -1)
+    const { due, earliestMs } = page.takeDue(nowMs)
+    this.#byDueTime.set(page, earliestMs)
+    this.#shrink(page)
+    return due
+  }
+
+  /** How many offsets of a page, from `from` on, are due after `nowMs`, and how many are marked dead. */
+  countWaiting(number: number, from: number, nowMs: number): { delayed: number; dead: number } {
+    return this.#pages.get(number)?.countWaiting(from, nowMs) ?? { delayed: 0, dead: 0 }
+  }
+
+  #clear(page: Columns | undefined, from: number, to: number): void {
+    if (page === undefined || page.base >= to || page.base + pageSize <= from) return
+    this.#account(page, -1)
+    page.clear(from - page.base, to - page.base)
+    this.#shrink(page)
+  }
+
+  #shrink(page: Columns): void {
+    if (page.timedCount === 0) {
+      this.#byDueTime.delete(page)
+      page.timeMs = none
+    }
+    if (page.usedCount === 0) this.#pages.delete(pageOf(page.base))
+    else page.compact()
+    this.#account(page, 1)
+  }
+
+  #account(page: Columns, sign: 1 | -1): void {
+    if (page.usedCount > 0) this.#memoryBytes += sign * (pageOverheadBytes + page.capacity * rowBytes)
+    this.#timedCount += sign * page.timedCount
+    this.#deadCount += sign * page.deadCount
+  }
+}
+
+/** The rows of one page, ascending by index. A cleared row stays as zeros until `compact`, so clearing moves nothing. */
+class Columns implements Timed {
+  readonly base: number
+  /** At most the earliest due time. */
+  timeMs = none
+  heapIndex = -1
+  usedCount = 0
+  timedCount = 0
+  deadCount = 0
+  #length = 0
+  #indexes = new Uint16Array(4)
+  #flags = new Uint16Array(4)
+  #dueMs = new Float64Array(4)
+
+  constructor(base: number) {
+    this.base = base
+  }
+
+  get capacity(): number {
+    return this.#indexes.length
+  }
+
+  runAt(from: number, to: number): Assignment {
+    let row = this.#rowOf(from)
+    const flags = this.#flags[row] as number
+    const dueMs = this.#dueMs[row] as number
+    if (row < this.#length && this.#indexes[row] === from && this.#isUsed(row)) {
+      let end = from + 1
+      for (row++; end < to && row < this.#length; row++, end++)
+        if (this.#indexes[row] !== end || this.#flags[row] !== flags || this.#dueMs[row] !== dueMs) break
+      return assignmentOf(this.base + from, this.base + end, flags, dueMs)
+    }
+    while (row < this.#length && (this.#indexes[row] as number) < to && !this.#isUsed(row)) row++
+    const end = row < this.#length ? Math.min(this.#indexes[row] as number, to) : to
+    return assignmentOf(this.base + from, this.base + end, 0, 0)
+  }
+
+  set(from: number, to: number, flags: number, dueMs: number): void {
+    const first = this.#rowOf(from)
+    const last = this.#rowOf(to)
+    for (let row = first; row < last; row++) this.#count(row, -1)
+    const added = to - from - (last - first)
+    if (this.#length + added > this.capacity) this.#resize(this.#length + added)
+    if (added > 0 && last < this.#length)
+      for (const column of [this.#indexes, this.#flags, this.#dueMs])
+        column.copyWithin(last + added, last, this.#length)
+    this.#length += added
+    for (let row = first, index = from; index < to; row++, index++) {
+      this.#indexes[row] = index
+      this.#flags[row] = flags
+      this.#dueMs[row] = dueMs
+      this.#count(row, 1)
+    }
+  }
+
+  clear(from: number, to: number): void {
+    for (let row = this.#rowOf(from); row < this.#length && (this.#indexes[row] as number) < to; row++) {
+      this.#count(row, -1)
+      this.#flags[row] = 0
+      this.#dueMs[row] = 0
+    }
+  }
+
+  takeDue(nowMs: number): { due: Range[]; earliestMs: number } {
+    const due: { from: number; to: number }[] = []
+    let earliestMs = none
+    for (let row = 0; row < this.#length; row++) {
+      const dueMs = this.#dueMs[row] as number
+      if (dueMs === 0) continue
+      if (dueMs > nowMs) {
+        if (dueMs < earliestMs) earliestMs = dueMs
+        continue
+      }
+      this.#count(row, -1)
+      this.#dueMs[row] = 0
+      this.#count(row, 1)
+      const offset = this.base + (this.#indexes[row] as number)
+      const last = due.at(-1)
+      if (last?.to === offset) last.to++
+      else due.push({ from: offset, to: offset + 1 })
+    }
+    return { due, earliestMs }
+  }
+
+  countWaiting(from: number, nowMs: number): { delayed: number; dead: number } {
+    if (from <= this.base && nowMs < this.timeMs) return { delayed: this.timedCount, dead: this.deadCount }
+    let delayed = 0
+    for (let row = this.#rowOf(from - this.base); row < this.#length; row++)
+      if ((this.#dueMs[row] as number) > nowMs) delayed++
+    return { delayed, dead: this.deadCount }
+  }
+
+  /** Frees memory once three quarters of it are unused. */
+  compact(): void {
+    if (this.capacity <= 16 || this.usedCount * 4 > this.capacity) return
+    let kept = 0
+    for (let row = 0; row < this.#length; row++) {
+      if (!this.#isUsed(row)) continue
+      this.#indexes[kept] = this.#indexes[row] as number
+      this.#flags[kept] = this.#flags[row] as number
+      this.#dueMs[kept++] = this.#dueMs[row] as number
+    }
+    this.#length = kept
+    this.#resize(kept)
+  }
+
+  #rowOf(index: number): number {
+    return lowerBound(this.#indexes, this.#length, index)
+  }
+
+  #isUsed(row: number): boolean {
+    return this.#flags[row] !== 0 || this.#dueMs[row] !== 0
+  }
+
+  #count(row: number, sign: 1 | -1): void {
+    if (this.#isUsed(row)) this.usedCount += sign
+    if (this.#dueMs[row] !== 0) this.timedCount += sign
+    if (((this.#flags[row] as number) & 3) !== 0) this.deadCount += sign
+  }
+
+  #resize(rows: number): void {
+    const capacity = Math.min(Math.ceil(rows * 1.5), pageSize)
+    const moved = <T extends Uint16Array | Float64Array>(old: T, column: T): T => {
+      column.set(old.subarray(0, this.#length))
+      return column
+    }
+    this.#indexes = moved(this.#indexes, new Uint16Array(capacity))
+    this.#flags = moved(this.#flags, new Uint16Array(capacity))
+    this.#dueMs = moved(this.#dueMs, new Float64Array(capacity))
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Order per key: the records of each key form a list, and only the first of a list may be delivered.
+ * Nothing here is stored. A new leader reads the keys of the unfinished records again.
+ */
+import { crc32c } from '../base/crc32c.ts'
+import { murmur2 } from '../base/murmur2.ts'
+import { OffsetSet } from './offset-set.ts'
+
+/** While this many records wait for their key, the queue reads no further. */
+export const blockedMax = 100_000
+
+const entryBytes = 200
+
+/** 53 bits. Keys with equal hashes wait for each other, which costs time but never order. */
+export function keyHash(key: Uint8Array): number {
+  return (murmur2(key) >>> 0) * 2 ** 21 + (crc32c(key) >>> 11)
+}
+
+interface Entry {
+  readonly offset: number
+  readonly key: number
+  previous: Entry | null
+  next: Entry | null
+}
+
+export class KeyOrder {
+  /** Unfinished offsets whose key is not known yet. */
+  readonly unread = new OffsetSet()
+  /** The offsets in all lists. */
+  readonly listed = new OffsetSet()
+  /** Listed offsets that are not the first of their list. */
+  readonly blocked = new OffsetSet()
+  /** Listed offsets whose end is durable, and which are yet to be removed. */
+  readonly ended = new OffsetSet()
+  readonly #byOffset = new Map<number, Entry>()
+  readonly #lastByKey = new Map<number, Entry>()
+
+  get memoryBytes(): number {
+    const sets = this.unread.memoryBytes + this.listed.memoryBytes + this.blocked.memoryBytes + this.ended.memoryBytes
+    return sets + this.#byOffset.size * entryBytes
+  }
+
+  append(offset: number, key: number): void {
+    const previous = this.#lastByKey.get(key) ?? null
+    const entry: Entry = { offset, key, previous, next: null }
+    this.#byOffset.set(offset, entry)
+    this.#lastByKey.set(key, entry)
+    this.listed.add(offset, offset + 1)
+    if (previous === null) return
+    previous.next = entry
+    this.blocked.add(offset, offset + 1)
+  }
+
+  /** Returns the offset that has become the first of its list, if any. */
+  remove(offset: number): number | null {
+    const { key, previous, next } = this.#byOffset.get(offset) as Entry
+    this.#byOffset.delete(offset)
+    this.listed.delete(offset, offset + 1)
+    this.ended.delete(offset, offset + 1)
+    if (next !== null) next.previous = previous
+    else if (previous !== null) this.#lastByKey.set(key, previous)
+    else this.#lastByKey.delete(key)
+    if (previous !== null) {
+      previous.next = next
+      this.blocked.delete(offset, offset + 1)
+      return null
+    }
+    if (next !== null) this.blocked.delete(next.offset, next.offset + 1)
+    return next?.offset ?? null
+  }
+}

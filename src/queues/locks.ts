@@ -1,0 +1,119 @@
+/** The locks of a queue, as ranges: found by offset, by member and by the time at which they end. They are never stored. */
+import { OffsetSet } from './offset-set.ts'
+import { type Timed, TimeHeap } from './time-heap.ts'
+import type { Range } from './types.ts'
+
+/** What the locks of one take share. */
+export interface Grant {
+  readonly lockId: number
+  readonly member: string
+  readonly lockMs: number | undefined
+}
+
+/** `timeMs` is the lock's end on the monotonic clock. */
+export interface Lock extends Timed {
+  readonly from: number
+  to: number
+  readonly grant: Grant
+  /** Includes this delivery. */
+  readonly deliveryCount: number
+}
+
+/** The end of a lock whose member has left. It has no holder any more, and waits only for its turn to be freed. */
+export const abandonedMs = Number.NEGATIVE_INFINITY
+
+/** No lock crosses a multiple of this, which bounds both the search for a lock and the work to end it. */
+const bucketSize = 1024
+const bucketOf = (offset: number): number => Math.floor(offset / bucketSize)
+const lockBytes = 250
+
+export class Locks {
+  readonly offsets = new OffsetSet()
+  readonly #buckets = new Map<number, Lock[]>()
+  readonly #byMember = new Map<string, Set<Lock>>()
+  readonly #byEnd = new TimeHeap<Lock>()
+  #count = 0
+
+  get memoryBytes(): number {
+    return this.#count * lockBytes + this.offsets.memoryBytes
+  }
+
+  /** The lock that ends first. */
+  get first(): Lock | undefined {
+    return this.#byEnd.first
+  }
+
+  add({ from, to }: Range, grant: Grant, deliveryCount: number, endMs: number): void {
+    this.offsets.add(from, to)
+    for (let at = from; at < to; ) {
+      const end = Math.min((bucketOf(at) + 1) * bucketSize, to)
+      this.#insert({ from: at, to: end, grant, deliveryCount, timeMs: endMs, heapIndex: -1 })
+      at = end
+    }
+  }
+
+  at(offset: number): Lock | undefined {
+    const bucket = this.#buckets.get(bucketOf(offset))
+    const lock = bucket?.[positionOf(bucket, offset)]
+    return lock !== undefined && lock.from <= offset ? lock : undefined
+  }
+
+  /** The part of the lock at `from` that lies in the range, as a lock of its own. */
+  cut(from: number, to: number): Lock {
+    const whole = this.at(from) as Lock
+    const lock = whole.from < from ? this.#split(whole, from) : whole
+    if (lock.to > to) this.#split(lock, to)
+    return lock
+  }
+
+  renew(lock: Lock, endMs: number): void {
+    this.#byEnd.set(lock, endMs)
+  }
+
+  abandon(member: string): void {
+    for (const lock of this.#byMember.get(member) ?? []) this.#byEnd.set(lock, abandonedMs)
+  }
+
+  delete(lock: Lock): void {
+    const bucket = this.#buckets.get(bucketOf(lock.from)) as Lock[]
+    if (bucket.length === 1) this.#buckets.delete(bucketOf(lock.from))
+    else bucket.splice(positionOf(bucket, lock.from), 1)
+    const held = this.#byMember.get(lock.grant.member) as Set<Lock>
+    held.delete(lock)
+    if (held.size === 0) this.#byMember.delete(lock.grant.member)
+    this.#byEnd.delete(lock)
+    this.offsets.delete(lock.from, lock.to)
+    this.#count--
+  }
+
+  /** Returns the upper part. */
+  #split(lock: Lock, offset: number): Lock {
+    const { to, grant, deliveryCount, timeMs } = lock
+    const upper = { from: offset, to, grant, deliveryCount, timeMs, heapIndex: -1 }
+    lock.to = offset
+    this.#insert(upper)
+    return upper
+  }
+
+  #insert(lock: Lock): void {
+    const bucket = this.#buckets.get(bucketOf(lock.from))
+    if (bucket === undefined) this.#buckets.set(bucketOf(lock.from), [lock])
+    else bucket.splice(positionOf(bucket, lock.from), 0, lock)
+    const held = this.#byMember.get(lock.grant.member)
+    if (held === undefined) this.#byMember.set(lock.grant.member, new Set([lock]))
+    else held.add(lock)
+    this.#byEnd.set(lock, lock.timeMs)
+    this.#count++
+  }
+}
+
+/** The position of the first lock that ends after `offset`. */
+function positionOf(bucket: readonly Lock[], offset: number): number {
+  let low = 0
+  for (let high = bucket.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if ((bucket[middle] as Lock).to <= offset) low = middle + 1
+    else high = middle
+  }
+  return low
+}

@@ -1,0 +1,238 @@
+/**
+ * A set of offsets in pages of 16,384. A page is a list of runs while that is smaller than a bitmap.
+ * Operations cost per page and per run, never per offset; only `add` visits pages that do not exist yet.
+ */
+import type { Range } from './types.ts'
+
+export const pageSize = 16_384
+export const pageOf = (offset: number): number => Math.floor(offset / pageSize)
+
+/** What `next` returns when there is no further offset. */
+export const none = Number.POSITIVE_INFINITY
+
+const bitmapBytes = pageSize / 8
+const edgesMax = bitmapBytes / 8
+const pageOverheadBytes = 200
+
+export class OffsetSet {
+  /** Ascending; none is empty. */
+  readonly #pages: Page[] = []
+  #size = 0
+  #memoryBytes = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  get memoryBytes(): number {
+    return this.#memoryBytes
+  }
+
+  /** The number of each page that has offsets, and how many it has. */
+  get pages(): readonly { readonly number: number; readonly size: number }[] {
+    return this.#pages
+  }
+
+  has(offset: number): boolean {
+    return this.nextAbsent(offset, offset + 1) > offset
+  }
+
+  /** The first offset of the set at or after `from`. */
+  next(from: number): number {
+    for (let at = this.#indexOf(pageOf(from)); at < this.#pages.length; at++) {
+      const page = this.#pages[at] as Page
+      const base = page.number * pageSize
+      const index = page.seek(Math.max(from - base, 0), pageSize, true)
+      if (index < pageSize) return base + index
+    }
+    return none
+  }
+
+  /** The first offset at or after `from` that the set lacks, but at most `to`. */
+  nextAbsent(from: number, to: number): number {
+    let offset = from
+    for (let at = this.#indexOf(pageOf(from)); offset < to; at++) {
+      const page = this.#pages[at]
+      if (page?.number !== pageOf(offset)) break
+      const base = page.number * pageSize
+      offset = base + page.seek(offset - base, Math.min(to - base, pageSize), false)
+      if (offset < base + pageSize) break
+    }
+    return Math.min(offset, to)
+  }
+
+  /** The runs of the set, cut to the given range. The set may change between them. */
+  *ranges(from: number, to: number): Generator<Range> {
+    for (let start = this.next(from); start < to; ) {
+      const end = this.nextAbsent(start, to)
+      yield { from: start, to: end }
+      start = end < to ? this.next(end) : to
+    }
+  }
+
+  add(from: number, to: number): void {
+    if (from >= to) return
+    for (let number = pageOf(from), at = this.#indexOf(number); number * pageSize < to; number++, at++) {
+      if (this.#pages[at]?.number !== number) this.#pages.splice(at, 0, new Page(number))
+      this.#assign(this.#pages[at] as Page, from, to, true)
+    }
+  }
+
+  /** Copies whole pages where it can. */
+  addAll(other: OffsetSet): void {
+    for (const page of other.#pages) {
+      const at = this.#indexOf(page.number)
+      if (this.#pages[at]?.number === page.number) {
+        const base = page.number * pageSize
+        for (const { from, to } of other.ranges(base, base + pageSize)) this.add(from, to)
+        continue
+      }
+      this.#pages.splice(at, 0, page.clone())
+      this.#size += page.size
+      this.#memoryBytes += page.memoryBytes
+    }
+  }
+
+  delete(from: number, to: number): void {
+    if (from >= to) return
+    const first = this.#indexOf(pageOf(from))
+    let kept = first
+    let at = first
+    for (let page = this.#pages[at]; page !== undefined && page.number * pageSize < to; page = this.#pages[++at]) {
+      this.#assign(page, from, to, false)
+      if (page.size > 0) this.#pages[kept++] = page
+    }
+    if (kept < at) this.#pages.splice(kept, at - kept)
+  }
+
+  #assign(page: Page, from: number, to: number, present: boolean): void {
+    const base = page.number * pageSize
+    this.#size -= page.size
+    this.#memoryBytes -= page.memoryBytes
+    page.assign(Math.max(from - base, 0), Math.min(to - base, pageSize), present)
+    this.#size += page.size
+    this.#memoryBytes += page.memoryBytes
+  }
+
+  /** The position of the first page whose number is at least `number`. */
+  #indexOf(number: number): number {
+    let low = 0
+    for (let high = this.#pages.length; low < high; ) {
+      const middle = (low + high) >>> 1
+      if ((this.#pages[middle] as Page).number < number) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+}
+
+/** The position of the first of `length` ascending values that is at least `value`. */
+export function lowerBound(values: ArrayLike<number>, length: number, value: number): number {
+  let low = 0
+  for (let high = length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if ((values[middle] as number) < value) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+class Page {
+  readonly number: number
+  size = 0
+  /** The start and end of each run, ascending. Unused while there is a bitmap. */
+  #edges: number[] = []
+  #bitmap: Int32Array | null = null
+
+  constructor(number: number) {
+    this.number = number
+  }
+
+  get memoryBytes(): number {
+    if (this.size === 0) return 0
+    return pageOverheadBytes + (this.#bitmap === null ? this.#edges.length * 8 : bitmapBytes)
+  }
+
+  clone(): Page {
+    const page = new Page(this.number)
+    page.size = this.size
+    page.#edges = this.#edges.slice()
+    page.#bitmap = this.#bitmap?.slice() ?? null
+    return page
+  }
+
+  /** The first index from `from` on that is present (or absent), but at most `to`. */
+  seek(from: number, to: number, present: boolean): number {
+    const bitmap = this.#bitmap
+    if (bitmap === null) {
+      const passed = lowerBound(this.#edges, this.#edges.length, from + 1)
+      return Math.min((passed % 2 === 1) === present ? from : (this.#edges[passed] ?? to), to)
+    }
+    for (let word = from >>> 5, mask = -1 << (from & 31); word * 32 < to; word++, mask = -1) {
+      const bits = (present ? (bitmap[word] as number) : ~(bitmap[word] as number)) & mask
+      if (bits !== 0) return Math.min(word * 32 + 31 - Math.clz32(bits & -bits), to)
+    }
+    return to
+  }
+
+  assign(from: number, to: number, present: boolean): void {
+    if (this.#bitmap === null) {
+      this.#assignRun(from, to, present)
+      if (this.#edges.length > edgesMax) this.#toBitmap()
+    } else {
+      this.size += assignBits(this.#bitmap, from, to, present)
+      // Far enough from `edgesMax` that a page does not change its form back and forth.
+      if (Math.min(this.size, pageSize - this.size) <= edgesMax / 8) this.#toRuns()
+    }
+  }
+
+  #assignRun(from: number, to: number, present: boolean): void {
+    const edges = this.#edges
+    const first = lowerBound(edges, edges.length, from)
+    const last = lowerBound(edges, edges.length, to + 1)
+    for (let at = first - (first % 2); at < last; at += 2)
+      this.size -= Math.min(edges[at + 1] as number, to) - Math.max(edges[at] as number, from)
+    if (present) this.size += to - from
+    // An odd position lies inside a run. A new edge is needed where the outside differs from the new inside.
+    const added: number[] = []
+    if ((first % 2 === 1) !== present) added.push(from)
+    if ((last % 2 === 1) !== present) added.push(to)
+    edges.splice(first, last - first, ...added)
+  }
+
+  #toBitmap(): void {
+    const bitmap = new Int32Array(pageSize / 32)
+    for (let at = 0; at < this.#edges.length; at += 2)
+      assignBits(bitmap, this.#edges[at] as number, this.#edges[at + 1] as number, true)
+    this.#bitmap = bitmap
+    this.#edges = []
+  }
+
+  #toRuns(): void {
+    for (let from = this.seek(0, pageSize, true); from < pageSize; ) {
+      const to = this.seek(from, pageSize, false)
+      this.#edges.push(from, to)
+      from = this.seek(to, pageSize, true)
+    }
+    this.#bitmap = null
+  }
+}
+
+/** Returns by how much the number of set bits has changed. */
+function assignBits(bitmap: Int32Array, from: number, to: number, present: boolean): number {
+  let changed = 0
+  for (let word = from >>> 5; word * 32 < to; word++) {
+    const mask = (-1 << Math.max(from - word * 32, 0)) & (-1 >>> Math.max(word * 32 + 32 - to, 0))
+    const before = bitmap[word] as number
+    const after = present ? before | mask : before & ~mask
+    bitmap[word] = after
+    changed += bitCount(before ^ after)
+  }
+  return present ? changed : -changed
+}
+
+function bitCount(word: number): number {
+  const pairs = word - ((word >>> 1) & 0x5555_5555)
+  const nibbles = (pairs & 0x3333_3333) + ((pairs >>> 2) & 0x3333_3333)
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f_0f0f, 0x0101_0101) >>> 24
+}

@@ -1,0 +1,563 @@
+/**
+ * The queue of one group and partition, at the partition's leader. docs/internals/queues.md explains the design.
+ *
+ *   frontier ─ read ─▶ delayed or blocked ─▶ ready ─ take ─▶ locked ─ accept ─▶ finished
+ *                             ▲                ▲               │                   ▲
+ *                             └──── release, or the lock ends ─┤                   │
+ *                                                              └─ give up ─▶ dead letter pending
+ *
+ * The driver reads the partition, sets one timer and writes the changes. After any call it looks at `hasChange`,
+ * `nextTickInMs`, `nextRead` and `deadLetters`. A queue that is fenced is dropped, and its locks with it.
+ */
+import { invariant, unreachable } from '../base/invariant.ts'
+import type { Prng } from '../base/prng.ts'
+import type { Clock } from '../io/clock.ts'
+import { deliveryCountMax, dueMsMax, plain } from './details.ts'
+import { blockedMax, KeyOrder } from './key-order.ts'
+import { abandonedMs, type Lock, Locks } from './locks.ts'
+import { none, OffsetSet, pageSize } from './offset-set.ts'
+import { backoffMs, takeLimit } from './retries.ts'
+import { type QueueState, uncovered } from './state.ts'
+import type {
+  Acknowledged,
+  Acknowledgement,
+  Acquired,
+  Change,
+  DeadCause,
+  DeadLetter,
+  Details,
+  Found,
+  Holder,
+  QueueConfig,
+  Range,
+  Read,
+  Summary,
+  Take,
+  Taken,
+} from './types.ts'
+import { Unwritten } from './unwritten.ts'
+
+/** Of each kind of background work, one step does this many ranges, or the rows of `stepPages` pages. */
+const stepRanges = 2048
+const stepPages = 2
+/** A batch's header may claim two billion offsets. One read moves the frontier over this many records at most. */
+const admittedMax = 64 * pageSize
+/** The wall clock may jump, so the wait for a due time is cut into pieces. */
+const dueWaitMsMax = 10_000
+
+export class Queue {
+  readonly #state: QueueState
+  readonly #clock: Clock
+  readonly #prng: Prng
+  #config: QueueConfig
+  readonly #unwritten: Unwritten
+  readonly #locks = new Locks()
+  /** Unfinished offsets that nothing holds back: no lock, due time, mark or key. */
+  readonly #ready = new OffsetSet()
+  /** Offsets whose dead-letter mark is durable. */
+  readonly #letters = new OffsetSet()
+  #keys: KeyOrder | null = null
+  /** Nothing is read or taken until this version is durable. */
+  #requiredVersion = 0
+  #lastLockId = 0
+  #isMemoryFull = false
+  #logStart = 0
+  /** How far the offsets below `#logStart` have been checked for expiry. */
+  #expiredTo = 0
+  /** Offsets that were loaded, or that lost their key, and have not been checked for whether they are ready. */
+  readonly #unsorted = new OffsetSet()
+
+  /** The queue owns `state` from now on. */
+  constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng) {
+    this.#state = state
+    this.#config = config
+    this.#clock = clock
+    this.#prng = prng
+    this.#unwritten = new Unwritten(state)
+    this.#unsorted.addAll(state.unfinished)
+    for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
+    if (config.order === 'key') this.#orderByKey()
+    this.tick()
+  }
+
+  /** Sets the start of a queue that has no stored state. Another leader could choose a later one, so it is written first. */
+  beginAt(offset: number): void {
+    invariant(this.#state.frontier === 0, 'only a new queue is given a start')
+    this.#state.frontier = offset
+    this.#unwritten.note(0, offset)
+    this.#requiredVersion = this.version
+  }
+
+  /** Locks and due times keep their ends. Pending dead letters stay pending. */
+  configure(config: QueueConfig): void {
+    this.#config = config
+    if (config.order === 'key' && this.#keys === null) this.#orderByKey()
+    if (config.order === 'none' && this.#keys !== null) {
+      this.#unsorted.addAll(this.#keys.unread)
+      this.#unsorted.addAll(this.#keys.blocked)
+      this.#keys = null
+      this.#sort()
+    }
+  }
+
+  #orderByKey(): void {
+    this.#keys = new KeyOrder()
+    this.#keys.unread.addAll(this.#state.unfinished)
+    this.#ready.delete(0, none)
+    this.#unsorted.delete(0, none)
+    // A record that is finished, but not durably, is in no list and could not hold its key.
+    this.#requiredVersion = this.version
+  }
+
+  /** While the node's queues use too much memory, the frontier stands still. Everything else goes on, and frees memory. */
+  setMemoryFull(isFull: boolean): void {
+    this.#isMemoryFull = isFull
+  }
+
+  get memoryBytes(): number {
+    const sets = this.#ready.memoryBytes + this.#letters.memoryBytes + this.#unsorted.memoryBytes
+    const parts = this.#state.memoryBytes + this.#locks.memoryBytes + this.#unwritten.memoryBytes
+    return sets + parts + (this.#keys?.memoryBytes ?? 0)
+  }
+
+  get opensBatches(): boolean {
+    return this.#config.delays || this.#keys !== null
+  }
+
+  /** Where to read for a take. Null while a take would get nothing, whatever the partition holds. */
+  nextRead(): number | null {
+    return this.#lockRoom() > 0 ? (this.firstReady() ?? this.scanFrom()) : null
+  }
+
+  /** The next offset that the queue has to see: one whose key is unknown, or the frontier. Null while it stands still. */
+  scanFrom(): number | null {
+    if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
+    if (this.#keys !== null && this.#keys.blocked.size >= blockedMax) return null
+    // Keys are read even when memory is full: otherwise none of the records that fill it could be finished.
+    const unread = this.#keys?.unread.next(this.#logStart) ?? none
+    if (unread !== none) return unread
+    return this.#isMemoryFull ? null : this.#state.frontier
+  }
+
+  firstReady(from = 0): number | null {
+    const offset = this.#ready.next(from)
+    return offset === none ? null : offset
+  }
+
+  /** The first ready offsets, so that the driver can choose what to read. */
+  readyRanges(countMax: number): Range[] {
+    const ranges: Range[] = []
+    for (let left = countMax, from = this.#ready.next(0); left > 0 && from !== none; ) {
+      const to = this.#ready.nextAbsent(from, from + left)
+      ranges.push({ from, to })
+      left -= to - from
+      from = this.#ready.next(to)
+    }
+    return ranges
+  }
+
+  /** Takes note of any read of the partition, however old: finishes offsets without a record, and admits new records. */
+  read(read: Read): void {
+    for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
+      this.#finishEmpty(gap)
+    if (this.opensBatches && !read.opened) return
+    const frontierBefore = this.#state.frontier
+    let admitted = 0
+    let at = this.scanFrom()
+    for (const found of read.found) {
+      const to = Math.min(found.to, read.to)
+      while (at !== null && at >= read.from && at < to && admitted < admittedMax) {
+        if (at < this.#state.frontier) this.#learnKey(at, found)
+        else if (at < found.from) this.#passEmpty(Math.min(found.from, to))
+        else this.#admit({ from: at, to: Math.min(to, at + admittedMax) }, found)
+        if (at >= frontierBefore && at >= found.from) admitted += this.#state.frontier - at
+        at = this.scanFrom()
+      }
+    }
+    if (at === this.#state.frontier && at >= read.from && at < read.to && admitted < admittedMax)
+      this.#passEmpty(read.to)
+  }
+
+  /** Compaction may have removed a record that is locked or has a letter pending. Those end in their own way. */
+  #finishEmpty(gap: Range): void {
+    this.#keys?.unread.delete(gap.from, gap.to)
+    for (const range of this.#state.unfinished.ranges(gap.from, gap.to))
+      for (const run of this.#unlockedRuns(range)) if (run.dead === null) this.#finish(run)
+  }
+
+  #passEmpty(to: number): void {
+    this.#unwritten.note(this.#state.frontier, to)
+    this.#state.frontier = to
+  }
+
+  #admit({ from, to }: Range, found: Found): void {
+    const dueMs = this.#config.delays ? Math.min(Math.ceil(found.dueMs ?? 0), dueMsMax) : 0
+    const isDelayed = dueMs > Math.max(this.#dueNowMs(), 0)
+    this.#state.frontier = to
+    this.#state.unfinished.add(from, to)
+    if (this.#keys !== null && typeof found.key === 'number')
+      for (let offset = from; offset < to; offset++) this.#keys.append(offset, found.key)
+    if (isDelayed) this.#assign({ from, to }, { deliveryCount: 0, dueMs, dead: null })
+    else this.#offer(from, to)
+  }
+
+  #learnKey(offset: number, found: Found): void {
+    const keys = this.#keys as KeyOrder
+    keys.unread.delete(offset, offset + 1)
+    if (typeof found.key === 'number') keys.append(offset, found.key)
+    this.#offerIfFree({ from: offset, to: offset + 1 })
+  }
+
+  /** Locks ready records within the given batches. Nothing is written. */
+  take(take: Take): Taken | null {
+    const grant = { lockId: this.#lastLockId + 1, member: take.member, lockMs: take.lockMs }
+    const { acquired, count, alone } = this.#choose(take)
+    if (count === 0) return null
+    const endMs = this.#clock.monotonicMs() + (take.lockMs ?? this.#config.lockMs)
+    for (const range of acquired) {
+      this.#ready.delete(range.from, range.to)
+      this.#locks.add(range, grant, range.deliveryCount, endMs)
+    }
+    return { lockId: ++this.#lastLockId, acquired, count, alone }
+  }
+
+  #choose({ batches, countMax, wholeBatches }: Take): Omit<Taken, 'lockId'> {
+    const acquired: Acquired[] = []
+    let count = 0
+    let limit = Math.min(this.#lockRoom(), wholeBatches ? none : countMax)
+    let at = 0
+    for (const batch of batches) {
+      if (count >= countMax) break
+      for (at = this.#ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = this.#ready.next(at)) {
+        const run = this.#state.details.runAt(at, this.#ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
+        const allowed = takeLimit(run.deliveryCount, this.#config.deliveryLimit, countMax)
+        // The record comes first in a later take.
+        if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
+        limit = Math.min(limit, Math.max(allowed, 1))
+        const to = Math.min(run.to, at + limit - count)
+        const deliveryCount = Math.min(run.deliveryCount + 1, deliveryCountMax)
+        const last = acquired.at(-1)
+        if (last?.to === at && last.deliveryCount === deliveryCount) acquired[acquired.length - 1] = { ...last, to }
+        else acquired.push({ from: at, to, deliveryCount })
+        count += to - at
+        at = to
+        if (allowed === 0) return { acquired, count, alone: true }
+      }
+    }
+    return { acquired, count, alone: false }
+  }
+
+  #lockRoom(): number {
+    return this.durableVersion < this.#requiredVersion ? 0 : this.#config.locksMax - this.#locks.offsets.size
+  }
+
+  /** Gives back what a take still holds of `acquired`, when its response was never sent. */
+  undoTake({ lockId, acquired }: Pick<Taken, 'lockId' | 'acquired'>): void {
+    for (const { from, to } of acquired)
+      for (let at = this.#locks.offsets.next(from); at < to; at = this.#locks.offsets.next(at)) {
+        const end = Math.min((this.#locks.at(at) as Lock).to, to)
+        this.acknowledge({ lockId }, [{ from: at, to: end, type: 'giveBack' }])
+        at = end
+      }
+  }
+
+  /** Applies all acknowledgements or none. They must ascend without overlap. */
+  acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): Acknowledged {
+    if (!areValid(acknowledgements)) return { outcome: 'invalid' }
+    if (!acknowledgements.every(range => this.#holds(holder, range))) return { outcome: 'notLocked' }
+    let mustWait = false
+    for (const acknowledgement of acknowledgements) {
+      mustWait ||= acknowledgement.type !== 'renew' && acknowledgement.type !== 'giveBack'
+      for (let at = acknowledgement.from; at < acknowledgement.to; ) {
+        const lock = this.#locks.cut(at, acknowledgement.to)
+        at = lock.to
+        this.#acknowledge(lock, acknowledgement)
+      }
+    }
+    return { outcome: 'ok', version: mustWait ? this.version : 0 }
+  }
+
+  /** Stops at the first offset that the holder lacks, so the length of the range costs nothing. */
+  #holds(holder: Holder, { from, to }: Range): boolean {
+    for (let at = from; at < to; ) {
+      const lock = this.#locks.at(at)
+      if (lock === undefined || lock.timeMs === abandonedMs) return false
+      if ('member' in holder ? lock.grant.member !== holder.member : lock.grant.lockId !== holder.lockId) return false
+      at = lock.to
+    }
+    return true
+  }
+
+  #acknowledge(lock: Lock, { type, delayMs }: Acknowledgement): void {
+    if (type === 'renew') {
+      this.#locks.renew(lock, this.#clock.monotonicMs() + (lock.grant.lockMs ?? this.#config.lockMs))
+      return
+    }
+    this.#locks.delete(lock)
+    if (type === 'accept' || type === 'gap') this.#finish(lock)
+    else if (type === 'release') this.#fail(lock, delayMs ?? backoffMs(lock.deliveryCount, this.#config, this.#prng))
+    else if (type === 'reject') this.#giveUp(lock, 'rejected')
+    else if (type === 'giveBack') this.#giveBack(lock)
+    else unreachable(type)
+  }
+
+  #giveBack(lock: Lock): void {
+    this.#offer(lock.from, lock.to)
+    this.#expirePart(lock)
+  }
+
+  /** Frees a member's locks without backoff. The deliveries count, because the records may be why the member is gone. */
+  releaseMember(member: string): void {
+    this.#locks.abandon(member)
+    this.#endLocks()
+  }
+
+  #fail(lock: Lock, waitMs: number): void {
+    const { deliveryCount } = lock
+    if (deliveryCount >= this.#config.deliveryLimit) {
+      this.#giveUp(lock, 'deliveryLimit')
+      return
+    }
+    const dueMs = waitMs > 0 ? Math.min(Math.ceil(this.#clock.nowMs() + waitMs), dueMsMax) : 0
+    this.#assign(lock, { deliveryCount, dueMs, dead: null })
+    if (dueMs === 0) this.#offer(lock.from, lock.to)
+    this.#expirePart(lock)
+  }
+
+  #giveUp(lock: Lock, dead: DeadCause): void {
+    if (this.#config.deadLetters) this.#assign(lock, { deliveryCount: lock.deliveryCount, dueMs: 0, dead })
+    else this.#finish(lock, 'dead')
+  }
+
+  /** The letters to append. They are returned again until `deadLettersWritten` names them. */
+  deadLetters(countMax: number): DeadLetter[] {
+    const letters: DeadLetter[] = []
+    for (let at = this.#letters.next(0); at !== none && letters.length < countMax; at = this.#letters.next(at + 1)) {
+      const { deliveryCount, dead } = this.#state.details.runAt(at, at + 1)
+      letters.push({ offset: at, deliveryCount, cause: dead as DeadCause })
+    }
+    return letters
+  }
+
+  deadLettersWritten(offsets: Iterable<number>): void {
+    for (const offset of offsets) if (this.#letters.has(offset)) this.#finish({ from: offset, to: offset + 1 }, 'dead')
+  }
+
+  /** Makes finished offsets unfinished again, with no deliveries, and returns how many. Each goes to the end of its key's list. */
+  retry(offsets: Iterable<number>): number {
+    const assigned = this.#state.retryChange(offsets).assigned.filter(({ from }) => from >= this.#logStart)
+    for (const { from, to } of assigned) {
+      this.#state.unfinished.add(from, to)
+      this.#assign({ from, to }, plain)
+      if (this.#keys?.listed.has(from)) this.#keys.ended.delete(from, to)
+      else this.#keys?.unread.add(from, to)
+      this.#offer(from, to)
+    }
+    return assigned.length
+  }
+
+  /** Retention has deleted the records below `logStart`. Locked ones can still be acknowledged, and pending letters stay. */
+  expireBelow(logStart: number): void {
+    if (logStart <= this.#logStart) return
+    this.#logStart = logStart
+    this.#ready.delete(0, logStart)
+    if (this.#state.frontier < logStart) {
+      this.#count('expired', logStart - this.#state.frontier)
+      this.#passEmpty(logStart)
+    }
+    this.#expire()
+  }
+
+  /** Does a bounded part of the work that time has made due. */
+  tick(): void {
+    this.#sort()
+    this.#expire()
+    this.#endLocks()
+    this.#freeKeys()
+    const { details } = this.#state
+    const nowMs = this.#dueNowMs()
+    // The stored due times stay. They have passed, so they hold nothing back after a reload.
+    for (let pages = 0; pages < stepPages && details.earliestDueMs <= nowMs; pages++)
+      for (const { from, to } of details.takeDue(nowMs)) this.#offer(from, to)
+  }
+
+  /** When to call `tick`. At 0 the driver should let other work run first. */
+  nextTickInMs(): number | null {
+    if (this.#unsorted.size > 0 || this.#expiredTo < this.#logStart || (this.#keys?.ended.size ?? 0) > 0) return 0
+    const lockEndMs = this.#locks.first?.timeMs ?? none
+    const dueMs = this.#state.details.earliestDueMs
+    const waitMs = Math.min(
+      lockEndMs - this.#clock.monotonicMs(),
+      dueMs === none ? none : Math.min(dueMs - this.#dueNowMs(), dueWaitMsMax),
+    )
+    return waitMs === none ? null : Math.max(Math.ceil(waitMs), 0)
+  }
+
+  /** While the clock cannot be compared with stored times, nothing is due. */
+  #dueNowMs(): number {
+    return this.#clock.trust?.() === 'none' ? Number.NEGATIVE_INFINITY : this.#clock.nowMs()
+  }
+
+  #sort(): void {
+    for (let left = stepRanges; left > 0 && this.#unsorted.size > 0; left--) {
+      const from = this.#unsorted.next(0)
+      const run = this.#state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
+      this.#unsorted.delete(from, run.to)
+      this.#offerIfFree(run)
+      left -= (run.to - from) >>> 6
+    }
+  }
+
+  #expire(): void {
+    const { unfinished, details } = this.#state
+    for (let left = stepRanges; left > 0 && this.#expiredTo < this.#logStart; left--) {
+      const from = unfinished.next(this.#expiredTo)
+      if (from >= this.#logStart) {
+        this.#expiredTo = this.#logStart
+        return
+      }
+      const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.#logStart)))
+      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#finish(part, 'expired')
+      this.#expiredTo = run.to
+      left -= (run.to - from) >>> 6
+    }
+  }
+
+  #endLocks(): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (let left = stepRanges; left > 0; left--) {
+      const lock = this.#locks.first
+      if (lock === undefined || lock.timeMs > nowMs) return
+      this.#locks.delete(lock)
+      this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
+      left -= (lock.to - lock.from) >>> 4
+    }
+  }
+
+  #freeKeys(): void {
+    const keys = this.#keys
+    for (let left = stepRanges; keys !== null && left > 0 && keys.ended.size > 0; left--) {
+      const next = keys.remove(keys.ended.next(0))
+      if (next !== null) this.#offerIfFree({ from: next, to: next + 1 })
+    }
+  }
+
+  get hasChange(): boolean {
+    return this.#unwritten.hasChange
+  }
+
+  /** Everything that has happened so far is durable once `durableVersion` has reached this. */
+  get version(): number {
+    return this.#unwritten.version
+  }
+
+  get durableVersion(): number {
+    return this.#unwritten.durableVersion
+  }
+
+  /** The change to write now. There is no other until `written` or `writeFailed`. */
+  nextChange(): Change | null {
+    return this.#unwritten.next()
+  }
+
+  written(): void {
+    const { finished, assigned } = this.#unwritten.written()
+    for (const { from, to, dead } of assigned) {
+      if (dead === null) continue
+      for (const run of this.#state.details.runs(from, to)) if (run.dead !== null) this.#letters.add(run.from, run.to)
+    }
+    const keys = this.#keys
+    if (keys === null) return
+    for (const { from, to } of finished)
+      for (const listed of keys.listed.ranges(from, to)) {
+        keys.ended.add(listed.from, listed.to)
+        // `retry` may have made an offset unfinished again while its end was being written.
+        for (const again of this.#state.unfinished.ranges(listed.from, listed.to))
+          keys.ended.delete(again.from, again.to)
+      }
+    this.#freeKeys()
+  }
+
+  /** Nothing is undone: `nextChange` returns the same change again. */
+  writeFailed(): void {
+    this.#unwritten.failed()
+  }
+
+  summary(endOffset: number): Summary {
+    const { frontier, unfinished, details, totals } = this.#state
+    const unseen = Math.max(endOffset - frontier, 0)
+    const locked = this.#locks.offsets.size
+    const idle = unfinished.size - locked - details.timedCount - details.deadCount
+    const ready = this.#keys === null ? idle : this.#ready.size
+    const oldest = Math.min(this.#ready.next(0), this.#locks.offsets.next(this.#logStart), unseen > 0 ? frontier : none)
+    return {
+      ready: ready + unseen,
+      locked,
+      delayed: details.timedCount,
+      blocked: idle - ready,
+      deadLettersPending: details.deadCount,
+      ...totals,
+      lag: unfinished.size + unseen,
+      startOffset: Math.min(unfinished.next(this.#logStart), frontier),
+      frontier,
+      oldestOffset: oldest === none ? null : oldest,
+    }
+  }
+
+  /** Makes offsets ready unless their key holds them back. They are unfinished and have no lock, due time or mark. */
+  #offer(start: number, to: number): void {
+    const from = Math.max(start, this.#logStart)
+    this.#ready.add(from, to)
+    if (this.#keys === null) return
+    for (const held of [this.#keys.unread, this.#keys.blocked])
+      for (const range of held.ranges(from, to)) this.#ready.delete(range.from, range.to)
+  }
+
+  #offerIfFree({ from, to }: Range): void {
+    for (const range of this.#state.unfinished.ranges(from, to))
+      for (const run of this.#unlockedRuns(range))
+        if (run.dueMs === 0 && run.dead === null) this.#offer(run.from, run.to)
+  }
+
+  *#unlockedRuns(range: Range): Generator<Range & Details> {
+    for (const { from, to } of uncovered(range, [...this.#locks.offsets.ranges(range.from, range.to)]))
+      yield* this.#state.details.runs(from, to)
+  }
+
+  /** Expires what retention deleted of a range while it was locked. */
+  #expirePart({ from, to }: Range): void {
+    if (from < this.#logStart) this.#finish({ from, to: Math.min(to, this.#logStart) }, 'expired')
+  }
+
+  #assign({ from, to }: Range, details: Details): void {
+    this.#state.details.set(from, to, details)
+    this.#unwritten.note(from, to)
+  }
+
+  /** The offsets keep their place in their key's list until this is durable. */
+  #finish({ from, to }: Range, total?: 'dead' | 'expired'): void {
+    this.#state.finish(from, to)
+    this.#ready.delete(from, to)
+    this.#letters.delete(from, to)
+    this.#keys?.unread.delete(from, to)
+    this.#unwritten.note(from, to)
+    if (total !== undefined) this.#count(total, to - from)
+  }
+
+  #count(total: 'dead' | 'expired', count: number): void {
+    const { totals } = this.#state
+    this.#state.totals = { ...totals, [total]: totals[total] + count }
+  }
+}
+
+const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack'])
+
+function areValid(acknowledgements: readonly Acknowledgement[]): boolean {
+  let end = 0
+  for (const { from, to, type, delayMs = 0 } of acknowledgements) {
+    if (!Number.isInteger(from) || !Number.isInteger(to) || from < end || to <= from) return false
+    if (!types.has(type) || !Number.isFinite(delayMs) || delayMs < 0) return false
+    end = to
+  }
+  return true
+}

@@ -1,0 +1,133 @@
+/**
+ * What the leader's copy of the state has that the coordinator's lacks, and the changes that carry it there.
+ *
+ * A *version* is everything that had happened when its first change was made. It is written in one or more changes of
+ * bounded size, in offset order. Each change reads the state as it is then, so an offset that changed often is written once.
+ * A change never moves the frontier past an offset without carrying that offset's details.
+ */
+import { invariant } from '../base/invariant.ts'
+import { isPlain } from './details.ts'
+import { OffsetSet, pageSize } from './offset-set.ts'
+import type { QueueState } from './state.ts'
+import type { Assignment, Change, Range } from './types.ts'
+
+/** Bounds of one change: its size, and the work to make and apply it. */
+const rangesMax = 4096
+const rowsMax = 32_768
+
+export class Unwritten {
+  readonly #state: QueueState
+  /** Offsets that changed since the last version began. Those from `#frontier` on need no entry: the next version passes them. */
+  #changed = new OffsetSet()
+  #isChanged = false
+  /** The frontier of the last version that began. */
+  #frontier: number
+  #begunVersion = 0
+  #durableVersion = 0
+  /** What remains of the version that is being written: these offsets, then all from `#sentFrontier` to `#frontier`. */
+  #remaining = new OffsetSet()
+  #sentFrontier: number
+  #unconfirmed: Change | null = null
+  #isInFlight = false
+
+  constructor(state: QueueState) {
+    this.#state = state
+    this.#frontier = state.frontier
+    this.#sentFrontier = state.frontier
+  }
+
+  /** The version that includes everything so far. */
+  get version(): number {
+    return this.#begunVersion + (this.#isChanged ? 1 : 0)
+  }
+
+  get durableVersion(): number {
+    return this.#durableVersion
+  }
+
+  get hasChange(): boolean {
+    return !this.#isInFlight && this.version > this.#durableVersion
+  }
+
+  get memoryBytes(): number {
+    return this.#changed.memoryBytes + this.#remaining.memoryBytes
+  }
+
+  note(from: number, to: number): void {
+    this.#isChanged = true
+    this.#changed.add(from, Math.min(to, this.#frontier))
+  }
+
+  next(): Change | null {
+    if (!this.hasChange) return null
+    this.#isInFlight = true
+    // A failed write may have been applied. Sending the same change again is right in both cases.
+    this.#unconfirmed ??= this.#make()
+    return this.#unconfirmed
+  }
+
+  /** Returns the change that is now durable. */
+  written(): Change {
+    const change = this.#unconfirmed
+    invariant(this.#isInFlight && change !== null, 'only a change in flight is written')
+    this.#isInFlight = false
+    this.#unconfirmed = null
+    if (this.#remaining.size === 0 && this.#sentFrontier === this.#frontier) this.#durableVersion = this.#begunVersion
+    return change
+  }
+
+  failed(): void {
+    this.#isInFlight = false
+  }
+
+  #make(): Change {
+    if (this.#begunVersion === this.#durableVersion) this.#beginVersion()
+    const parts: Parts = { finished: [], assigned: [], rows: 0 }
+    let reached = 0
+    for (const { from, to } of this.#remaining.ranges(0, this.#sentFrontier)) {
+      reached = this.#describe(parts, from, to, true)
+      if (reached < to) break
+    }
+    this.#remaining.delete(0, reached)
+    if (this.#remaining.size === 0)
+      this.#sentFrontier = this.#describe(parts, this.#sentFrontier, this.#frontier, false)
+    const { finished, assigned } = parts
+    return { frontier: this.#sentFrontier, finished, assigned, totals: this.#state.totals }
+  }
+
+  #beginVersion(): void {
+    const empty = this.#remaining
+    this.#remaining = this.#changed
+    this.#changed = empty
+    this.#isChanged = false
+    this.#frontier = this.#state.frontier
+    this.#begunVersion++
+  }
+
+  /** Adds the state of a range to a change, as far as the bounds allow. Returns the offset that it reached. */
+  #describe(parts: Parts, from: number, to: number, withPlain: boolean): number {
+    const { unfinished, details } = this.#state
+    let at = from
+    while (at < to && parts.finished.length + parts.assigned.length < rangesMax && parts.rows < rowsMax) {
+      const next = Math.min(unfinished.next(at), to)
+      if (next > at) {
+        parts.finished.push({ from: at, to: next })
+        at = next
+        continue
+      }
+      const run = details.runAt(at, unfinished.nextAbsent(at, Math.min(to, at + pageSize)))
+      if (withPlain || !isPlain(run)) {
+        parts.assigned.push(run)
+        parts.rows += run.to - run.from
+      }
+      at = run.to
+    }
+    return at
+  }
+}
+
+interface Parts {
+  readonly finished: Range[]
+  readonly assigned: Assignment[]
+  rows: number
+}
