@@ -50,6 +50,7 @@ async function commit(
     instanceId: request.groupInstanceId,
     offsets,
     retentionMs: request.retentionTimeMs,
+    predatesMemberEpochs: version < 9,
   })
   return errors.map(error => inTermsOf(version, error))
 }

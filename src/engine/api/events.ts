@@ -132,7 +132,14 @@ export type GroupNews =
   /** Offsets that were kept long enough are gone; with the last of them the group. */
   | { readonly of: 'expired'; readonly offsets: number; readonly isEnd: boolean }
 
-export type Farewell = 'left' | 'session timeout' | 'join timeout' | 'sync timeout' | 'replaced' | 'group full'
+export type Farewell =
+  | 'left'
+  | 'session timeout'
+  | 'join timeout'
+  | 'sync timeout'
+  | 'revocation timeout'
+  | 'replaced'
+  | 'group full'
 
 export interface MemberName {
   readonly memberId: string

@@ -131,6 +131,7 @@ const farewells: Readonly<Record<Farewell, string>> = {
   'session timeout': "a member's session timed out",
   'join timeout': 'a member did not join the rebalance in time',
   'sync timeout': 'a member did not ask for its assignment in time',
+  'revocation timeout': 'a member did not give up its partitions in time',
   replaced: 'a static member was replaced',
   'group full': 'a member was rejected, as the group is full',
 }

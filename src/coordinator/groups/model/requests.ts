@@ -109,6 +109,8 @@ export interface CommitRequest {
   readonly retentionMs: number
   /** The offsets are staged: they hold when this producer's transaction commits. Left out: at once. */
   readonly producer?: ProducerIdentity
+  /** OffsetCommit before version 9, which members of consumer and streams groups may not use. */
+  readonly predatesMemberEpochs?: boolean
 }
 
 export type StageRequest = CommitRequest & { readonly producer: ProducerIdentity }

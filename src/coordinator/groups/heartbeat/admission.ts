@@ -1,0 +1,81 @@
+/** Whether a heartbeat, a commit or a fetch of offsets comes from a member in good standing. Nothing here changes anything. */
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import { type Refused, refusal } from '../model/membership.ts'
+import type { CommitRequest, FetchOffsetsRequest } from '../model/requests.ts'
+import { eachPartition, has } from './assignment.ts'
+import { type Heartbeat, type MemberDetails, type Progress, type Protocol, staticLeaveEpoch } from './protocol.ts'
+import type { LiveMember, Roster } from './roster.ts'
+
+type Sender = Pick<Heartbeat<unknown, unknown>, 'memberId' | 'instanceId' | 'epoch' | 'owned'>
+
+/** The member that a heartbeat other than a join names. */
+export function findMember<D extends MemberDetails>(roster: Roster<D>, sender: Sender): LiveMember<D> | Refused {
+  const { memberId, instanceId } = sender
+  if (instanceId === null) {
+    return roster.members.get(memberId) ?? refusal('UNKNOWN_MEMBER_ID', `Member ${memberId} is not in the group.`)
+  }
+  const member = roster.statics.get(instanceId)
+  if (member === undefined) return refusal('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is not in the group.`)
+  if (member.memberId === memberId) return member
+  return refusal('FENCED_INSTANCE_ID', `Instance id ${instanceId} belongs to member ${member.memberId} now.`)
+}
+
+/** The previous epoch comes from a member whose response was lost. It is fine unless the member has something that is not its own. */
+export function epochRefusal(current: Progress, { epoch, owned }: Sender, revokes: boolean): Refused | null {
+  if (epoch === current.epoch) return null
+  const isOwn = ([key, index]: readonly [string, number]) =>
+    has(current.assigned, key, index) || has(current.revoking, key, index)
+  const isPrevious = epoch < current.epoch && epoch === current.previousEpoch
+  if (isPrevious && (!revokes || (owned !== null && [...eachPartition(owned)].every(isOwn)))) return null
+  const message = `The member has epoch ${epoch}, and the coordinator has ${current.epoch} for it. It must give up its partitions and join again.`
+  return refusal('FENCED_MEMBER_EPOCH', message)
+}
+
+export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: Sender, sizeMax: number) {
+  const { memberId, instanceId } = sender
+  const holder = instanceId === null ? undefined : roster.statics.get(instanceId)
+  if (holder !== undefined && holder.memberId !== memberId && holder.current.epoch !== staticLeaveEpoch) {
+    const message = `Instance id ${instanceId} is still in use by member ${holder.memberId}, which must leave the group first.`
+    return refusal('UNRELEASED_INSTANCE_ID', message)
+  }
+  if (holder !== undefined || roster.members.has(memberId) || roster.members.size < sizeMax) return null
+  return refusal('GROUP_MAX_SIZE_REACHED', `The group has reached its maximum of ${sizeMax} members.`)
+}
+
+/** An older epoch may commit the partitions that the member has had since then (KIP-1251), so a rebalance fails no commit. */
+export function commitError<D extends MemberDetails>(
+  { members }: Roster<D>,
+  protocol: Protocol<D>,
+  asked: CommitRequest,
+): KafkaErrorName {
+  const { generation: epoch, memberId, instanceId } = asked
+  const isTransactional = asked.producer !== undefined
+  if (epoch < 0 && (members.size === 0 || (isTransactional && memberId === '' && instanceId === null))) return 'NONE'
+  const current = members.get(memberId)?.current
+  if (current === undefined) return 'UNKNOWN_MEMBER_ID'
+  if (asked.predatesMemberEpochs) return 'UNSUPPORTED_VERSION'
+  if (epoch === current.epoch) return 'NONE'
+  const isHeldSince = asked.offsets.every(offset => {
+    const key = protocol.keyOfOffset(offset)
+    if (key === null) return false
+    const since = current.assigned.get(key)?.get(offset.partition) ?? current.revoking.get(key)?.get(offset.partition)
+    return since !== undefined && since <= epoch
+  })
+  if (epoch < current.epoch && isHeldSince) return 'NONE'
+  // Producers do not know STALE_MEMBER_EPOCH.
+  return isTransactional ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
+}
+
+/**
+ * Unlike Kafka, this accepts a member's older epochs. Reading harms nothing, and some clients take the error for "no offset" and skip
+ * records.
+ */
+export function fetchError<D extends MemberDetails>(
+  { members }: Roster<D>,
+  { memberId, memberEpoch }: Pick<FetchOffsetsRequest, 'memberId' | 'memberEpoch'>,
+): KafkaErrorName {
+  if (!memberId && memberEpoch < 0) return 'NONE'
+  const current = members.get(memberId ?? '')?.current
+  if (current === undefined) return 'UNKNOWN_MEMBER_ID'
+  return memberEpoch <= current.epoch ? 'NONE' : 'STALE_MEMBER_EPOCH'
+}

@@ -1,0 +1,401 @@
+/**
+ * A group whose members are managed by heartbeats alone: the core of consumer, share and streams groups (KIP-848).
+ *
+ *     members or topics change → the group epoch rises → the assignor computes targets → each member is reconciled with its target
+ *
+ * Members move only in their own heartbeats. Heartbeats that need new targets while a write is under way wait for its end and then
+ * share one run of the assignor.
+ */
+import type { Farewell } from '../../../engine/api/events.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import { ProtocolError } from '../../../wire/protocol-error.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import { isRefused, type Membership, type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
+import type { CommitRequest, FetchOffsetsRequest, GroupState } from '../model/requests.ts'
+import { commitError, epochRefusal, fetchError, findMember, joinRefusal } from './admission.ts'
+import { isSame, nothing } from './assignment.ts'
+import {
+  type GroupView,
+  type Heartbeat,
+  joinEpoch,
+  type Member,
+  type MemberDetails,
+  type Protocol,
+  staticLeaveEpoch,
+} from './protocol.ts'
+import { reconcile } from './reconcile.ts'
+import { type LiveMember, Roster, unassigned } from './roster.ts'
+import { Writer } from './writer.ts'
+
+/** The heartbeat interval of a member that waits for a target or a partition, or for which others wait. */
+export const waitingIntervalMs = 200
+/** Well below the size of a batch, since a record that the log refuses would hold up the whole group. */
+const memberRecordBytesMax = 512 * 1024
+/** Timeouts are checked at most this often: a check visits every member. */
+const timeoutCheckMs = 100
+
+interface Asked<D> {
+  readonly request: Pending<unknown>
+  readonly beat: Heartbeat<D, unknown>
+}
+
+export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Protocol<D>>
+  implements Membership, GroupView<D>
+{
+  readonly groupId: string
+  readonly protocol: P
+  readonly isConvertible = true
+  readonly #writer = new Writer((step, error) => this.#written(step, error))
+  readonly #roster: Roster<D>
+  /** Heartbeats that wait for the next run of the assignor. */
+  readonly #undecided = new Map<LiveMember<D>, Asked<D>>()
+  /** No timeout ends before this; a lower bound, so that a heartbeat need not search. */
+  #timeoutsCheckMs = Number.POSITIVE_INFINITY
+  #assignedAtMs = Number.NEGATIVE_INFINITY
+  /** The targets come from a load, which may have found parts of several runs. */
+  #hasLoadedTargets = false
+
+  constructor(groupId: string, protocol: P) {
+    this.groupId = groupId
+    this.protocol = protocol
+    this.#roster = new Roster(protocol, this.#writer)
+  }
+
+  get type(): Membership['type'] {
+    return this.protocol.type
+  }
+
+  get protocolType(): string {
+    return this.protocol.type
+  }
+
+  get epoch(): number {
+    return this.#roster.epoch
+  }
+
+  get targetEpoch(): number {
+    return this.#roster.targetEpoch
+  }
+
+  get members(): ReadonlyMap<string, Member<D>> {
+    return this.#roster.members
+  }
+
+  get state(): GroupState {
+    if (!this.hasMembers) return 'Empty'
+    if (this.protocol.isReady?.(this) === false) return 'NotReady'
+    if (this.epoch > this.targetEpoch) return 'Assigning'
+    const isThere = ({ current }: Member<D>) => current.state === 'stable' && current.epoch === this.targetEpoch
+    return [...this.members.values()].every(isThere) ? 'Stable' : 'Reconciling'
+  }
+
+  get hasMembers(): boolean {
+    return this.members.size > 0
+  }
+
+  get exists(): boolean {
+    return this.#writer.hasRecords || this.#writer.isBehind
+  }
+
+  get isWriting(): boolean {
+    return this.#writer.isBehind
+  }
+
+  get mayExpire(): boolean {
+    return !this.hasMembers && !this.isWriting
+  }
+
+  get keptBytes(): number {
+    return this.#roster.keptBytes
+  }
+
+  heartbeat<R>(step: Step, request: Pending<R>, beat: Heartbeat<D, R>): void {
+    const member = beat.epoch === joinEpoch ? this.#join(step, beat) : this.#recognize(beat)
+    if (isRefused(member)) {
+      step.respond(request, member)
+      return
+    }
+    this.#refuseUndecided(step, member, refusal('COORDINATOR_NOT_AVAILABLE', 'The member has sent a newer heartbeat.'))
+    this.#renewSession(step, member)
+    beat.accepted?.(member)
+    if (beat.epoch < joinEpoch) {
+      this.#leave(step, member, { request, beat })
+    } else {
+      this.#followInput()
+      if (this.#writer.isUnderWay && this.#isAssignmentDue(step)) this.#undecided.set(member, { request, beat })
+      else this.#decide(step, member, { request, beat })
+    }
+    this.#writer.flush(step)
+  }
+
+  /** Raises the group epoch for a reason of the kind's own. Outside `heartbeat` and its callbacks, `flush` must follow. */
+  raiseEpoch(): void {
+    this.#roster.raiseEpoch()
+  }
+
+  /** Writes a record of the kind's own together with the group's next changes. It is rewritten and deleted with the group. */
+  store(record: KindRecord): void {
+    this.#writer.change({ place: 'own', record }, null)
+  }
+
+  flush(step: Step): void {
+    this.#writer.flush(step)
+  }
+
+  dismissMembers(step: Step): void {
+    for (const member of [...this.#roster.members.values()]) this.#remove(step, member, 'left')
+    this.#writer.flush(step)
+  }
+
+  apply(record: KindRecord): void {
+    this.#writer.apply(record)
+  }
+
+  /** Sessions begin anew: the members could not reach a coordinator meanwhile. */
+  loaded(step: Step): void {
+    const roster = this.#roster
+    roster.load(this.#writer.records().flatMap(record => this.#decode(record) ?? []))
+    for (const member of roster.members.values()) {
+      this.#renewSession(step, member)
+      this.#watchRevocation(step, member)
+    }
+    this.#hasLoadedTargets = this.hasMembers
+    if (!this.hasMembers && this.exists && roster.epoch > roster.targetEpoch) roster.targetsComputed(step.at.nowMs)
+    this.#writer.flush(step)
+  }
+
+  records(): readonly KindRecord[] {
+    return this.#writer.records()
+  }
+
+  /** Only called while nothing is being written. The epochs are last, so that what is left of a group has them. */
+  tombstones(): readonly KindRecord[] {
+    return this.records()
+      .map(record => ({ ...record, value: null }))
+      .reverse()
+  }
+
+  nextDeadlineMs(): number | null {
+    const next = Math.min(this.#timeoutsCheckMs, this.#writer.retryAtMs ?? Number.POSITIVE_INFINITY)
+    return next === Number.POSITIVE_INFINITY ? null : next
+  }
+
+  time(step: Step): void {
+    const nowMs = step.at.monotonicMs
+    if (this.#timeoutsCheckMs <= nowMs) {
+      let nextMs = Number.POSITIVE_INFINITY
+      for (const member of [...this.#roster.members.values()]) {
+        if (member.sessionEndMs <= nowMs) this.#remove(step, member, 'session timeout')
+        else if (member.revocationEndMs <= nowMs) this.#remove(step, member, 'revocation timeout')
+        else nextMs = Math.min(nextMs, member.sessionEndMs, member.revocationEndMs)
+      }
+      this.#timeoutsCheckMs = Math.max(nextMs, nowMs + timeoutCheckMs)
+    }
+    this.#writer.flush(step)
+  }
+
+  close(step: Step, error: KafkaErrorName): void {
+    this.#writer.refuse(step, error)
+    for (const member of this.#undecided.keys()) this.#refuseUndecided(step, member, refusal(error))
+  }
+
+  commitError(asked: CommitRequest): KafkaErrorName {
+    return commitError(this.#roster, this.protocol, asked)
+  }
+
+  fetchError(asked: Pick<FetchOffsetsRequest, 'memberId' | 'memberEpoch'>): KafkaErrorName {
+    return fetchError(this.#roster, asked)
+  }
+
+  isSubscribed(topic: string): boolean {
+    return this.hasMembers && this.protocol.isSubscribed(topic)
+  }
+
+  /** As in a classic group, the retention begins anew when the last member goes. */
+  retainedSinceMs(commitMs: number): number {
+    return this.hasMembers ? commitMs : Math.max(commitMs, this.#roster.targetMs)
+  }
+
+  view(): ReturnType<Membership['view']> {
+    return this.protocol.view(this)
+  }
+
+  /** A known member joins again when it was fenced, or when the response to its join was lost. */
+  #join(step: Step, beat: Heartbeat<D, unknown>): LiveMember<D> | Refused {
+    const roster = this.#roster
+    const { memberId, instanceId } = beat
+    const refused = joinRefusal(roster, beat, this.protocol.settings().sizeMax)
+    if (refused !== null) return refused
+    const known = roster.members.get(memberId)
+    if (known?.instanceId === instanceId && known.current.epoch !== staticLeaveEpoch) return this.#update(known, beat)
+    const details = beat.details(null)
+    if (roster.measure(memberId, instanceId, details) > memberRecordBytesMax) return tooLarge
+
+    const former = instanceId === null ? undefined : roster.statics.get(instanceId)
+    if (known !== undefined && known !== former) this.#remove(step, known, 'replaced')
+    if (former !== undefined) {
+      roster.remove(former)
+      step.tell({ of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
+    }
+    const current = { ...unassigned, assigned: former?.current.assigned ?? nothing }
+    const member = roster.add({ memberId, instanceId, details, target: former?.target ?? nothing, current })
+    if (former === undefined || this.protocol.needsAssignment(former.details, details)) this.#raiseEpochFor(member)
+    step.tell({ of: 'joined', member: nameOf(member) })
+    return member
+  }
+
+  #recognize(beat: Heartbeat<D, unknown>): LiveMember<D> | Refused {
+    const member = findMember(this.#roster, beat)
+    if (isRefused(member) || beat.epoch < joinEpoch) return member
+    return epochRefusal(member.current, beat, this.protocol.isFree !== null) ?? this.#update(member, beat)
+  }
+
+  #update(member: LiveMember<D>, beat: Heartbeat<D, unknown>): LiveMember<D> | Refused {
+    const former = member.details
+    const details = beat.details(former)
+    if (details === former) return member
+    if (this.#roster.measure(member.memberId, member.instanceId, details) > memberRecordBytesMax) return tooLarge
+    this.#roster.setDetails(member, details)
+    if (this.protocol.needsAssignment(former, details)) this.#raiseEpochFor(member)
+    return member
+  }
+
+  #raiseEpochFor(member: LiveMember<D>): void {
+    this.#roster.inputHash = this.protocol.inputHash(this)
+    this.#roster.raiseEpoch()
+    member.awaitedEpoch = this.epoch
+  }
+
+  #followInput(): void {
+    const inputHash = this.protocol.inputHash(this)
+    if (inputHash === this.#roster.inputHash) return
+    this.#roster.inputHash = inputHash
+    this.#roster.raiseEpoch()
+  }
+
+  #leave(step: Step, member: LiveMember<D>, { request, beat }: Asked<D>): void {
+    if (beat.epoch === staticLeaveEpoch && member.instanceId !== null) {
+      this.#roster.setCurrent(member, { ...member.current, epoch: beat.epoch, state: 'stable', revoking: nothing })
+      this.#watchRevocation(step, member)
+    } else {
+      this.#remove(step, member, 'left')
+    }
+    const response = beat.response({ member: null, epoch: beat.epoch, heartbeatIntervalMs: 0, assignment: null })
+    this.#writer.afterChangesOf(step, member.memberId, (later, error) =>
+      later.respond(request, error === 'NONE' ? response : refusal(error)),
+    )
+  }
+
+  #remove(step: Step, member: LiveMember<D>, why: Farewell): void {
+    const roster = this.#roster
+    this.#refuseUndecided(step, member, refusal('UNKNOWN_MEMBER_ID', 'The member was removed from the group.'))
+    roster.remove(member)
+    roster.raiseEpoch()
+    step.tell({ of: 'gone', member: nameOf(member), why, reason: null })
+    if (this.hasMembers) return
+    roster.targetsComputed(step.at.nowMs)
+    this.#assignedAtMs = Number.NEGATIVE_INFINITY
+  }
+
+  #refuseUndecided(step: Step, member: LiveMember<D>, refused: Refused): void {
+    const asked = this.#undecided.get(member)
+    this.#undecided.delete(member)
+    if (asked !== undefined) step.respond(asked.request, refused)
+  }
+
+  #written(step: Step, error: KafkaErrorName): void {
+    if (error !== 'NONE') this.close(step, error)
+    const undecided = [...this.#undecided]
+    this.#undecided.clear()
+    for (const [member, asked] of undecided) this.#decide(step, member, asked)
+  }
+
+  #decide(step: Step, member: LiveMember<D>, { request, beat }: Asked<D>): void {
+    if (this.#isAssignmentDue(step)) this.#assign(step)
+    this.#reconcile(step, member, beat)
+    const { epoch, state, assigned } = member.current
+    const { heartbeatIntervalMs } = this.protocol.settings()
+    const waits = state !== 'stable' || member.awaitedEpoch > this.targetEpoch
+    const isKnown = member.told !== null && isSame(member.told, assigned)
+    const mayHaveMissedIt = beat.isFull || beat.epoch === joinEpoch || beat.epoch === member.current.previousEpoch
+    const response = beat.response({
+      member,
+      epoch,
+      heartbeatIntervalMs: waits ? Math.min(waitingIntervalMs, heartbeatIntervalMs) : heartbeatIntervalMs,
+      assignment: isKnown && !mayHaveMissedIt ? null : assigned,
+    })
+    this.#writer.afterChangesOf(step, member.memberId, (later, error) => {
+      if (error === 'NONE') member.told = assigned
+      later.respond(request, error === 'NONE' ? response : refusal(error))
+    })
+  }
+
+  #isAssignmentDue({ at }: Step): boolean {
+    if (this.epoch === this.targetEpoch && !this.#hasLoadedTargets) return false
+    if (at.monotonicMs < this.#assignedAtMs + this.protocol.settings().assignmentIntervalMs) return false
+    return this.protocol.mayAssign?.(this, at) ?? true
+  }
+
+  #assign(step: Step): void {
+    const roster = this.#roster
+    const { assignor, targets } = this.protocol.assign(this)
+    const targetOf = ({ memberId }: Member<D>) => targets.get(memberId) ?? nothing
+    const changed = [...roster.members.values()].filter(member => !isSame(member.target, targetOf(member)))
+    this.#hasLoadedTargets = false
+    if (this.epoch === this.targetEpoch) {
+      if (changed.length === 0) return
+      roster.raiseEpoch()
+    }
+    for (const member of changed) roster.setTarget(member, targetOf(member))
+    roster.targetsComputed(step.at.nowMs)
+    this.#assignedAtMs = step.at.monotonicMs
+    step.tell({ of: 'rebalanced', generation: this.epoch, members: this.members.size, protocol: assignor })
+  }
+
+  #reconcile(step: Step, member: LiveMember<D>, beat: Heartbeat<D, unknown>): void {
+    const { protocol, targetEpoch } = this
+    const { current, details } = member
+    if (current.state === 'stable' && current.epoch === targetEpoch && !member.isChanged) return
+    member.isChanged = false
+    const others = (key: string, index: number) => this.#roster.holders.of(key, index).filter(each => each !== member)
+    const next = reconcile(current, {
+      target: new Map([...member.target].filter(([key]) => protocol.wants?.(details, key) ?? true)),
+      targetEpoch,
+      knownEpoch: beat.epoch,
+      owned: protocol.isFree === null || beat.epoch === joinEpoch ? nothing : beat.owned,
+      isFree: (key, index) => protocol.isFree?.(member, key, index, others) ?? true,
+    })
+    if (next === current) return
+    this.#roster.setCurrent(member, next)
+    this.#watchRevocation(step, member)
+  }
+
+  #renewSession({ at }: Step, member: LiveMember<D>): void {
+    member.sessionEndMs = at.monotonicMs + this.protocol.settings().sessionTimeoutMs
+    this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, member.sessionEndMs)
+  }
+
+  #watchRevocation({ at }: Step, member: LiveMember<D>): void {
+    const isRevoking = member.current.state === 'unrevoked'
+    member.revocationEndMs = isRevoking ? at.monotonicMs + member.details.rebalanceTimeoutMs : Number.POSITIVE_INFINITY
+    this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, member.revocationEndMs)
+  }
+
+  #decode({ value, ...record }: KindRecord) {
+    try {
+      return value === null ? null : this.protocol.decode({ ...record, value })
+    } catch (error) {
+      if (error instanceof ProtocolError) return null
+      throw error
+    }
+  }
+}
+
+const tooLarge = refusal(
+  'INVALID_REQUEST',
+  `A member's ids and subscription may take ${memberRecordBytesMax} bytes together, and each id 32767.`,
+)
+
+function nameOf({ memberId, instanceId, details: { clientId, clientHost } }: Member<MemberDetails>) {
+  return { memberId, instanceId, clientId, clientHost }
+}
