@@ -19,6 +19,7 @@ export class AppliedMetadata {
   #snapshotIndex: number
   /** Deleted users that the hooks have been told of. */
   #departures = 0
+  #groupConfigChanges = 0
 
   constructor(ports: NodePorts, snapshot: Saved | null) {
     this.#ports = ports
@@ -52,11 +53,14 @@ export class AppliedMetadata {
     return [...before.allPartitions()].filter(partition => this.#state.partition(partition) === null)
   }
 
-  /** Tells the hooks of changed topics and deleted users; null after a snapshot, when anything may have changed. */
+  /** Tells the hooks of changed topics or group configs, and of deleted users; null after a snapshot, when anything may have changed. */
   announce(touched: readonly PartitionId[] | null): void {
     const { hooks } = this.#ports
+    const { changes } = this.#state.groupConfigs
+    const hasNewGroupConfigs = changes !== this.#groupConfigChanges
+    this.#groupConfigChanges = changes
     if (touched === null) hooks.onTopics?.(null)
-    else if (touched.length > 0) hooks.onTopics?.(new Set(touched.map(({ topicId }) => topicId)))
+    else if (touched.length > 0 || hasNewGroupConfigs) hooks.onTopics?.(new Set(touched.map(({ topicId }) => topicId)))
     const { departures } = this.#state.security
     const areUsersGone = touched === null || departures !== this.#departures
     this.#departures = departures

@@ -13,8 +13,7 @@ import {
   type TopicId,
 } from '../../base/ids.ts'
 import { concatRopes, emptyRope, flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { configureBrokers } from '../../cluster/broker-configs.ts'
-import { decodeCommand, encodeCommand } from '../../cluster/commands.ts'
+import { decodeCommand, dynamicConfigs, encodeCommand } from '../../cluster/commands.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import { wholeHistory } from '../../cluster/redundancy.ts'
 import { SecurityState } from '../../cluster/security-state.ts'
@@ -84,9 +83,10 @@ export function securityInMemory(): SecurityStore {
 
 function brokerConfigsInMemory(): BrokerConfigStore {
   const metadata = new Metadata()
+  metadata.featureLevel = dynamicConfigs
   return new BrokerConfigStore({
     metadata: () => metadata,
-    propose: async command => configureBrokers(metadata, command),
+    propose: async command => metadata.apply(command, metadata.applied.toString(16).padStart(32, '0') as TopicId),
   })
 }
 

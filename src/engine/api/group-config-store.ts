@@ -16,6 +16,8 @@ export const configuredGroupsMax = 10_000
 const groupIdCharsMax = 1000
 /** How often a change is made again because another one came first. */
 const attemptsMax = 100
+/** Each takes a second, so this outlasts an election. */
+const catchUpMissesMax = 10
 
 export interface LevelRefusal {
   /** `UNSUPPORTED_VERSION` until all nodes are upgraded; `COORDINATOR_NOT_AVAILABLE`, which clients retry, without a controller. */
@@ -70,7 +72,7 @@ export class GroupConfigStore {
     return () => this.#listeners.delete(listener)
   }
 
-  /** The owner calls this after the metadata has changed. */
+  /** To be called after the metadata has changed. */
   follow(): void {
     const stored = this.#stored
     if (stored === this.#followed.stored && stored.changes === this.#followed.changes) return
@@ -101,9 +103,12 @@ export class GroupConfigStore {
     { apply, validateOnly = false, onChanged }: GroupConfigChange<Refusal>,
   ): Promise<Refusal | GroupConfigRefusal | null> {
     if (groupId === '') return { error: 'INVALID_REQUEST', message: 'The group id is empty.' }
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    for (let attempt = 0, misses = 0; attempt < attemptsMax; attempt++) {
       // A node that lags would take the removal of a config that it has not heard of for done.
-      if (!(await this.#parts.catchUp())) return undecided
+      if (!(await this.#parts.catchUp())) {
+        if (++misses === catchUpMissesMax) return undecided
+        continue
+      }
       const { version, configs: before } = this.#stored.of(groupId)
       const after = apply(before)
       if ('error' in after) return after
@@ -159,7 +164,9 @@ export class GroupConfigStore {
   /** Null if it is not known what became of the command. */
   async #decide(command: Command): Promise<Outcome | null> {
     try {
-      return await this.#parts.propose(command)
+      const outcome = await this.#parts.propose(command)
+      this.follow()
+      return outcome
     } catch (error) {
       if (isUndecided(error)) return null
       throw error

@@ -1,0 +1,74 @@
+/** A group's configs for code inside the broker: read with their defaults, and set with validation. */
+import type { BrokerConfigs, DynamicConfigs } from '../../config/configs.ts'
+import type { GroupConfigName } from '../../config/group-config-table.ts'
+import { type GroupConfig, groupConfig, groupConfigConflict, groupConfigProblem } from '../../config/group-configs.ts'
+import { type GroupConfigRefusal, GroupConfigStore } from './group-config-store.ts'
+import type { Storage } from './storage.ts'
+
+type ConfigStorage = Pick<Storage, 'nodeId' | 'brokerConfigs' | 'catchUp' | 'onChange'>
+
+const stores = new WeakMap<ConfigStorage, GroupConfigStore>()
+
+/** The node's one store of group configs. It lives as long as the storage. */
+export function groupConfigsOf(storage: ConfigStorage): GroupConfigStore {
+  const known = stores.get(storage)
+  if (known !== undefined) return known
+  const store = new GroupConfigStore({ ...storage.brokerConfigs.parts, catchUp: () => storage.catchUp() })
+  storage.onChange(() => store.follow())
+  stores.set(storage, store)
+  return store
+}
+
+export interface GroupConfigParts {
+  readonly storage: ConfigStorage
+  readonly configs: Pick<BrokerConfigs, 'given'>
+}
+
+interface Parsed {
+  readonly dynamic: DynamicConfigs
+  readonly byOverrides: WeakMap<object, GroupConfig>
+}
+
+/** By the configs that a broker was started with. */
+const parsed = new WeakMap<object, Parsed>()
+
+/** Cheap enough for every request. The result is the same object until the group's or the broker's configs change. */
+export function groupConfigOf({ storage, configs: { given } }: GroupConfigParts, groupId: string): GroupConfig {
+  const dynamic = storage.brokerConfigs.of(storage.nodeId)
+  if (parsed.get(given)?.dynamic !== dynamic) parsed.set(given, { dynamic, byOverrides: new WeakMap() })
+  const { byOverrides } = parsed.get(given)!
+  const overrides = groupConfigsOf(storage).overrides(groupId)
+  if (!byOverrides.has(overrides)) byOverrides.set(overrides, groupConfig({ given, dynamic }, overrides))
+  return byOverrides.get(overrides)!
+}
+
+/** Null removes an override. Undefined leaves it as it is. */
+export type GroupConfigValues = { readonly [Name in GroupConfigName]?: string | number | boolean | null | undefined }
+
+/**
+ * Changes all of these configs or none, and leaves the others. `defaults` are set only where the group has no override. It checks no
+ * ACL. Null when the change is durable and known to this node; other nodes follow within moments.
+ */
+export function setGroupConfigs(
+  { storage, configs: { given } }: GroupConfigParts,
+  groupId: string,
+  values: GroupConfigValues,
+  defaults: GroupConfigValues = {},
+): Promise<GroupConfigRefusal | null> {
+  const broker = { given, dynamic: storage.brokerConfigs.of(storage.nodeId) }
+  return groupConfigsOf(storage).change<GroupConfigRefusal>(groupId, {
+    apply(before) {
+      const after = new Map(before)
+      const unset = Object.entries(defaults).filter(([name]) => !before.has(name))
+      for (const [name, value] of [...unset, ...Object.entries(values)]) {
+        if (value === null) after.delete(name)
+        if (value === null || value === undefined) continue
+        const problem = groupConfigProblem(broker, name, String(value))
+        if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
+        after.set(name, String(value).trim())
+      }
+      const conflict = groupConfigConflict(broker, after)
+      return conflict === null ? after : { error: 'INVALID_CONFIG', message: conflict }
+    },
+  })
+}
