@@ -13,9 +13,10 @@ import { givenUp } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
 import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
-import { noDisk, recoverPartition } from './losses.ts'
+import { recoverPartition } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import { noDisk } from './peer-records.ts'
 
 type Change = CommandOf<'setNodeState'>
 

@@ -24,8 +24,6 @@ import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
 
-export { noDisk }
-
 /** These nodes hold a segment from its base up to `end`; with no nodes, nothing of it is left. */
 export interface Remnant {
   readonly segment: SegmentId

@@ -4,9 +4,9 @@ import { isReplica, isStored, type Partition, type Segment } from '../chain/segm
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
 import { dropReplicas } from './departures.ts'
 import { holdingsOf, neededCount } from './holdings.ts'
-import { noDisk } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import { noDisk } from './peer-records.ts'
 
 type Registration = CommandOf<'registerNode' | 'registerWithRole'>
 

@@ -594,13 +594,11 @@ export class Engine implements Storage, AsyncDisposable {
 
   #onRegistered(): void {
     this.#follow(null)
-    const onDisk = ({ topicId, index }: { topicId: TopicId; index: number }) =>
-      this.#topics.byId(topicId)?.partitions[index]?.log.copies ?? []
     const identity = !this.node.isAlone
       ? this.identity
       : afterLostSeal(this.identity, {
           metadata: this.node.metadata,
-          isSealedOnDisk: (id, segment) => onDisk(id).some(copy => copy.id === segment && copy.end !== null),
+          copiesOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.log.copies ?? [],
           acceptDataLoss: this.#settings.log.acceptDataLoss,
         })
     if (identity instanceof TidelogError) {

@@ -11,8 +11,8 @@ import type { NodeId } from '../../base/ids.ts'
 import { type Membership, type MembershipChange, majorityOf, type Seat, seatOf } from '../../raft/membership.ts'
 import { elastic } from '../commands.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
-import { noDisk } from '../losses.ts'
 import { type Metadata, machineOf, type Node } from '../metadata.ts'
+import { noDisk } from '../peer-records.ts'
 
 type Records = Pick<Metadata, 'nodes' | 'removedNodes' | 'featureLevel'>
 

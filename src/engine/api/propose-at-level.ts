@@ -2,9 +2,9 @@
 
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Command, levelOf } from '../../cluster/commands.ts'
-import { noDisk } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome, Refused } from '../../cluster/outcome.ts'
+import { noDisk } from '../../cluster/peer-records.ts'
 import type { Node } from '../../node/node.ts'
 
 export type Proposer = Pick<Node, 'metadata' | 'propose'>

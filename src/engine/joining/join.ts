@@ -8,7 +8,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
 import { type NodeIdentity, newIdentity, notStateless, randomId, saveIdentity } from '../../cluster/identity.ts'
-import { noDisk } from '../../cluster/losses.ts'
+import { noDisk } from '../../cluster/peer-records.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'

@@ -5,7 +5,7 @@
  * accepts that.
  */
 import { isPassing, TidelogError } from '../../base/errors.ts'
-import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
+import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { goesOn, type NodeIdentity, sameEra, saveIdentity } from '../../cluster/identity.ts'
@@ -14,6 +14,7 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import { done, type Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { LogEvent, LogStore } from '../../log/log-store.ts'
+import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { Node } from '../../node/node.ts'
 import { requestError } from '../../node/requests.ts'
 import type { RaftOptions } from '../../raft/events.ts'
@@ -56,12 +57,12 @@ export async function noteSegmentId(
  */
 export function afterLostSeal(
   identity: NewLifeParts['identity'],
-  { metadata, isSealedOnDisk, acceptDataLoss }: LostSealParts,
+  { metadata, copiesOf, acceptDataLoss }: LostSealParts,
 ): NewLifeParts['identity'] | TidelogError {
   if (identity.newLife !== goesOn) return identity
   const lost = metadata.allPartitions().find(id => {
     const last = metadata.partition(id)?.chain.at(-1)
-    return last?.state === 'open' && isSealedOnDisk(id, last.id)
+    return last?.state === 'open' && copiesOf(id).some(copy => copy.id === last.id && copy.end !== null)
   })
   if (lost === undefined) return identity
   if (acceptDataLoss) return { ...identity, newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
@@ -74,7 +75,7 @@ export function afterLostSeal(
 
 interface LostSealParts {
   readonly metadata: Metadata
-  readonly isSealedOnDisk: (partition: PartitionId, segment: SegmentId) => boolean
+  readonly copiesOf: (partition: PartitionId) => readonly SegmentCopy[]
   readonly acceptDataLoss: boolean
 }
 
