@@ -206,11 +206,13 @@ async function readTable(port: number): Promise<StoredBatch[]> {
   return await client.readAll(table, 0, await client.earliest(table, 0))
 }
 
-async function recordsInStoreOnly(port: number): Promise<number> {
+/** Null while there are none. */
+async function recordsInStoreOnly(port: number): Promise<number | null> {
   await using client = await KafkaClient.connect(port)
   const partitions = [{ partitionIndex: 0, timestamp: listOffsetsTimes.earliestLocal }]
   const answer = await client.call(apis.listOffsets, 8, { replicaId: -1, topics: [{ name: 'tiered', partitions }] })
-  return answer.topics[0]?.partitions[0]?.offset ?? 0
+  const offset = answer.topics[0]?.partitions[0]?.offset ?? 0
+  return offset > 0 ? offset : null
 }
 
 /** From where the last reading ended; the clients' load makes more meanwhile. */
