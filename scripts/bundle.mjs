@@ -9,6 +9,7 @@ import { build } from 'rolldown'
 const entries = {
   index: 'index',
   testing: 'testing',
+  queue: 'queue',
   main: 'cli/main',
   'compile-cache': 'cli/compile-cache',
   'warm-up': 'cli/warm-up',
@@ -53,6 +54,6 @@ await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
 
 // For loaders that cannot require an ES module, Jest above all. jose exists only as one, so it is included, with its license. The
 // worker threads are loaded by Node itself, and stay the ones above.
-await bundle({ names: ['index', 'testing'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
+await bundle({ names: ['index', 'testing', 'queue'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))

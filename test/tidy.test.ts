@@ -33,12 +33,13 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   platform: pure,
   server: [...pure, 'platform'],
   sim: pure,
-  embed: [...pure, 'platform', 'server'],
+  client: ['base', 'io', 'wire', 'platform'],
+  embed: [...pure, 'platform', 'server', 'client'],
   cli: [...pure, 'platform', 'server', 'sim'],
 }
 
 /** Files beside the modules: the entry points for programs that embed tidelog. */
-const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts'])
+const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', 'src/queue.ts'])
 
 /** Modules that run in the simulator: everything they know of the world comes through io/. */
 const pureModules: ReadonlySet<string> = new Set(pure)

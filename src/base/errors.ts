@@ -51,6 +51,8 @@ const table = {
   OUT_OF_RANGE: exitCodes.runtime,
   /** What was waited for has not come about in time. */
   TIMED_OUT: exitCodes.runtime,
+  /** A job of a queue is no longer locked for this client, and may be delivered again. */
+  LOCK_LOST: exitCodes.runtime,
   /** The object store takes nothing now: the same request may be made again. */
   STORE_BUSY: exitCodes.runtime,
   /** Nobody knows whether the object store did it: the same request, with the same bytes, again. */

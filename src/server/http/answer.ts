@@ -9,23 +9,27 @@ import { type Problem, problemStatus } from './problem.ts'
 const http = process.getBuiltinModule('node:http')
 
 export const methods = 'GET, HEAD, OPTIONS'
+export const writeMethods = 'POST, OPTIONS'
 
 /** What is left of the request is not read: the connection ends with the answer. */
-export function refuse(request: IncomingMessage, response: ServerResponse, refusal: Problem): void {
-  if (hasBody(request) || refusal.code === 'BAD_REQUEST') response.setHeader('connection', 'close')
-  response.setHeaders(new Map(Object.entries(headersOf(refusal))))
+export function refuse(request: IncomingMessage, response: ServerResponse, refusal: Problem, allow = methods): void {
+  if ((hasBody(request) && !request.readableEnded) || refusal.code === 'BAD_REQUEST')
+    response.setHeader('connection', 'close')
+  response.setHeaders(new Map(Object.entries(headersOf(refusal, allow))))
   answer(request, response, problemStatus[refusal.code], refusal)
 }
 
-export function answer({ method }: IncomingMessage, response: ServerResponse, status: number, value: unknown): void {
+/** Returns the size of the body. */
+export function answer({ method }: IncomingMessage, response: ServerResponse, status: number, value: unknown): number {
   const body = `${JSON.stringify(value)}\n`
   const headers = { ...answerHeaders, 'content-length': Buffer.byteLength(body) }
   response.writeHead(status, headers).end(method === 'HEAD' ? undefined : body)
+  return headers['content-length']
 }
 
 /** What else a refusal must say (RFC 9110, 15.5.2, 15.5.6 and 15.5.22). */
-export function headersOf({ code }: Problem): Readonly<Record<string, string>> {
-  if (code === 'METHOD_NOT_ALLOWED') return { allow: methods }
+export function headersOf({ code }: Problem, allow = methods): Readonly<Record<string, string>> {
+  if (code === 'METHOD_NOT_ALLOWED') return { allow }
   if (code === 'LOGIN_REQUIRED') return { 'www-authenticate': 'Basic realm="tidelog", charset="UTF-8"' }
   return code === 'UPGRADE_REQUIRED' ? { upgrade: 'websocket', connection: 'Upgrade, close' } : {}
 }

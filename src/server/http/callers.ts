@@ -38,6 +38,11 @@ export class Callers {
     return this.#authenticator.mechanisms !== null
   }
 
+  /** Whether no client is served without credentials or a certificate. */
+  get areAuthenticated(): boolean {
+    return this.areKnown || this.#tls?.clientAuth === 'required'
+  }
+
   /** Without users only certificates close the port. With users, a login does in place of a certificate. */
   certificateRefusal({ socket }: IncomingMessage): Problem | null {
     const { refusal } = certificateOn(socket, this.#tls)

@@ -26,6 +26,11 @@ export class AllowedHosts {
     return host !== undefined && this.allows(host)
   }
 
+  /** Whether the operator has given this name or address. */
+  isNamed(host: string): boolean {
+    return this.#names.has(host)
+  }
+
   #allowsName(host: string): boolean {
     if (host.startsWith('[')) return isIP(host.slice(1, -1)) === 6
     return isIP(host) === 4 || host === 'localhost' || host.endsWith('.localhost') || this.#names.has(host)

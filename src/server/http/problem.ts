@@ -6,12 +6,16 @@ export const problemStatus = {
   NOT_ALLOWED: 403,
   FOREIGN_HOST: 403,
   FOREIGN_ORIGIN: 403,
+  WRITES_DISABLED: 403,
   UNKNOWN_PATH: 404,
   UNKNOWN_TOPIC: 404,
   UNKNOWN_GROUP: 404,
   METHOD_NOT_ALLOWED: 405,
   TOO_SLOW: 408,
+  LOCK_LOST: 409,
   BODY_TOO_LARGE: 413,
+  RECORD_TOO_LARGE: 413,
+  NOT_JSON: 415,
   UPGRADE_REQUIRED: 426,
   TOO_MANY: 429,
   HEADERS_TOO_LARGE: 431,
@@ -19,6 +23,7 @@ export const problemStatus = {
   UNKNOWN_METHOD: 501,
   NOT_READY: 503,
   BUSY: 503,
+  UNAVAILABLE: 503,
 } as const satisfies Readonly<Record<string, number>>
 
 export type ProblemCode = keyof typeof problemStatus

@@ -18,10 +18,11 @@ import { visitorOn } from '../auth/caller.ts'
 import type { LoginLog } from '../logging/authentication-log.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import { Guests } from '../net/unauthenticated.ts'
+import type { HttpWrites } from '../settings/settings.ts'
 import { isCertifiedAs } from '../tls/advertised-host.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeFault, serverOptions } from '../tls/handshake.ts'
-import { answer, hasBody, methods, refuse, refuseRaw } from './answer.ts'
+import { answer, hasBody, methods, refuse, refuseRaw, writeMethods } from './answer.ts'
 import type { App } from './app.ts'
 import { type Callers, certificateOn } from './callers.ts'
 import type { Health } from './health.ts'
@@ -31,6 +32,7 @@ import { passOver } from './passed-over.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
 import { type Asked, takeTarget } from './target.ts'
 import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
+import { type GuardedRequest, WriteGuard } from './write-guard.ts'
 
 export interface HttpOptions {
   readonly host: string
@@ -43,6 +45,17 @@ export interface HttpOptions {
   readonly clock: Clock
   readonly log: RateLimitedLog
   readonly loginLog: LoginLog
+  /** `--http-writes`; `local` when left out. */
+  readonly writePolicy?: HttpWrites | undefined
+  /** The paths that `Writes` will serve. They are known before, so that a starting node asks their clients to retry. */
+  readonly isWritePath?: (path: string) => boolean
+}
+
+/** The routes that change something. They get only requests that `WriteGuard` has let pass, and have limits of their own. */
+export interface Writes {
+  serve(request: IncomingMessage, response: ServerResponse, path: string): void
+  /** Ends the requests that wait. */
+  stop(): void
 }
 
 const bounds = {
@@ -57,7 +70,7 @@ const bounds = {
   /** How often the times above are looked at. */
   checkMs: 2_000,
   headerBytesMax: 16 * 1024,
-  /** No body is read; of a short one the method is what is wrong. */
+  /** On paths that read no body; of a short one the method is what is wrong. */
   bodyBytesMax: 64 * 1024,
   /** Nobody pipelines; the answers of a thousand would fill the memory. */
   inFlightMax: 4,
@@ -76,8 +89,12 @@ const reading: ReadonlySet<string> = new Set(['GET', 'HEAD'])
 export class HttpServer {
   readonly #options: HttpOptions
   readonly #sockets = new Set<Socket>()
-  /** Those that are no WebSockets; whoever was answered last is the last. */
+  /** Those that are neither WebSockets nor admitted; whoever was answered last is the last. */
   readonly #plain = new Set<Socket>()
+  /** Of producers and workers, which count against the limits of the Kafka port instead. */
+  readonly #admitted = new Set<Socket>()
+  readonly #guard: WriteGuard
+  #writes: Writes | null = null
   readonly #inFlight = new WeakMap<Socket, number>()
   /** What begins on a connection once it has nothing in flight. */
   readonly #next = new WeakMap<Socket, () => void>()
@@ -97,6 +114,7 @@ export class HttpServer {
   private constructor(options: HttpOptions) {
     this.#options = options
     this.#webSockets = new WebSockets(options.log)
+    this.#guard = new WriteGuard(options.writePolicy ?? 'local', options.hosts)
     this.#healthPace = new Pace(bounds.health, options.clock)
     this.pace = new Pace(bounds.routes, options.clock)
   }
@@ -120,9 +138,15 @@ export class HttpServer {
   }
 
   /** From now on there is more than health; `build` is called when it is first asked for. */
-  serve(build: () => Promise<App>, callers: Callers | null = null): void {
+  serve(build: () => Promise<App>, callers: Callers | null = null, writes: Writes | null = null): void {
     this.#build = build
     this.#callers = callers
+    this.#writes = writes
+  }
+
+  /** The connection no longer counts against `connectionsMax`, and is not closed to make room for another. */
+  admit(socket: Socket): void {
+    if (this.#plain.delete(socket)) this.#admitted.add(socket)
   }
 
   /** Lets clients open WebSockets at a path. Whoever mounts it closes its sockets when the node stops. */
@@ -133,6 +157,8 @@ export class HttpServer {
   /** Only health is answered any more: what the routes would tell of is being closed. */
   stop(): void {
     this.#build = null
+    this.#writes?.stop()
+    this.#writes = null
   }
 
   /** Lets answers under way go out, for a second at most. */
@@ -240,12 +266,18 @@ export class HttpServer {
   #forget(socket: Socket): void {
     this.#sockets.delete(socket)
     this.#plain.delete(socket)
+    this.#admitted.delete(socket)
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     if (!this.#mayAnswer(request, response)) return
     const asked = takeTarget(request)
-    const isHealth = healthPaths.has(pathOf(request))
+    const path = pathOf(request)
+    if (!('refusal' in asked) && this.#options.isWritePath?.(path) === true) {
+      this.#onWrite(request, response, asked, path)
+      return
+    }
+    const isHealth = healthPaths.has(path)
     const pace = isHealth ? this.#healthPace : this.pace
     const go = () => {
       // Its client may be gone by now.
@@ -254,6 +286,32 @@ export class HttpServer {
       else this.#answer(request, response, asked, isHealth)
     }
     pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
+  }
+
+  /** Only what is refused here is paced. */
+  #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, path: string): void {
+    const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked)
+    if (refusal === null) {
+      this.#writes?.serve(request, response, path)
+      return
+    }
+    const go = () => {
+      const isOptions = request.method === 'OPTIONS' && refusal.code === 'METHOD_NOT_ALLOWED' && !hasBody(request)
+      if (isOptions) response.writeHead(204, { allow: writeMethods }).end()
+      else refuse(request, response, refusal, writeMethods)
+    }
+    this.pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
+  }
+
+  #writeRefusal(request: IncomingMessage, asked: Asked): Problem | null {
+    const { method } = request
+    if (method !== 'POST') return problem('METHOD_NOT_ALLOWED', `${method} is not served here`, 'send a POST')
+    if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
+    return this.#guard.refusalOf(this.#guarded(request, asked))
+  }
+
+  #guarded(request: IncomingMessage, { host }: Asked): GuardedRequest {
+    return { request, host, isAuthenticated: this.#callers?.areAuthenticated === true }
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
@@ -323,24 +381,30 @@ export class HttpServer {
     return this.#options.hosts.allows(host) || isCertifiedAs(socket, hostOf(host ?? '') ?? '')
   }
 
-  #refusalOf(request: IncomingMessage, { host }: Asked): Problem | null {
+  #clientRefusal(request: IncomingMessage, { host }: Asked): Problem | null {
     if (!this.#allowsHost(request, host)) return foreignHost(host ?? '')
     const uncertified = healthPaths.has(pathOf(request)) ? null : this.#callers?.certificateRefusal(request)
     // A node that is starting has not read its users yet, and one of them may be this client.
     if (uncertified) return this.#options.health.isReady ? uncertified : this.#notReady(request)
+    return null
+  }
+
+  #refusalOf(request: IncomingMessage, asked: Asked): Problem | null {
+    const refusal = this.#clientRefusal(request, asked)
+    if (refusal !== null) return refusal
     const { method = '', headers } = request
     if (Number(headers['content-length'] ?? 0) > bounds.bodyBytesMax) {
       return problem(
         'BODY_TOO_LARGE',
         `the body is longer than ${bounds.bodyBytesMax} bytes`,
-        'no route accepts a body',
+        'this path accepts no body',
       )
     }
     if (!reading.has(method) && method !== 'OPTIONS') {
       return notServed(method)
     }
     if (hasBody(request)) {
-      return problem('BODY_TOO_LARGE', 'no route accepts a body', 'send the request without one')
+      return problem('BODY_TOO_LARGE', 'this path accepts no body', 'send the request without one')
     }
     return this.#webSockets.has(pathOf(request)) && method !== 'OPTIONS' ? onlyWebSockets : null
   }
@@ -372,15 +436,21 @@ export class HttpServer {
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', () => socket.destroy())
     const asked = takeTarget(request)
-    const refusal = 'refusal' in asked ? asked.refusal : this.#upgradeRefusal(request, asked)
+    if ('refusal' in asked) {
+      refuseRaw(socket, asked.refusal)
+      return
+    }
+    const refusal = this.#upgradeRefusal(request, asked)
     if (refusal !== null) {
       refuseRaw(socket, refusal)
       return
     }
     this.#plain.delete(socket as Socket)
+    this.#admitted.delete(socket as Socket)
+    const writeRefusal = this.#guard.webSocketRefusalOf(this.#guarded(request, asked))
     const visitor = this.#callers?.visitor(request) ?? Promise.resolve(visitorOn(request.socket, null))
     visitor.then(
-      visitor => this.#webSockets.open(pathOf(request), request, socket, head, visitor),
+      visitor => this.#webSockets.open(pathOf(request), request, socket, head, { visitor, writeRefusal }),
       error => {
         if (error instanceof HttpProblem) refuseRaw(socket, error.problem)
         else socket.destroy()
@@ -399,7 +469,7 @@ export class HttpServer {
     if (!health.isReady) return this.#notReady(request)
     const uncertified = this.#callers?.certificateRefusal(request)
     if (uncertified) return uncertified
-    const isFull = this.#sockets.size - this.#plain.size >= bounds.webSocketsMax
+    const isFull = this.#sockets.size - this.#plain.size - this.#admitted.size >= bounds.webSocketsMax
     return this.#webSockets.refusalOf(pathOf(request)) ?? (isFull ? tooManyWebSockets : null)
   }
 
@@ -417,7 +487,7 @@ export class HttpServer {
     } else if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
       refuseRaw(socket, problem('TOO_SLOW', 'the request did not arrive in time', 'send it within ten seconds'))
     } else if (code === 'HPE_INVALID_METHOD' && isRequest(error)) {
-      refuseRaw(socket, problem('UNKNOWN_METHOD', 'HTTP has no such method', `this port is read-only: ${methods}`))
+      refuseRaw(socket, problem('UNKNOWN_METHOD', 'HTTP has no such method', 'see docs/http.md'))
     } else {
       refuseRaw(socket, problem('BAD_REQUEST', 'this is not an HTTP/1.1 request', 'Kafka clients connect to --port'))
     }
@@ -461,7 +531,7 @@ function foreignHost(host: string): Problem {
 }
 
 function notServed(method: string): Problem {
-  return problem('METHOD_NOT_ALLOWED', `${method} is not served here`, `this port is read-only: ${methods}`)
+  return problem('METHOD_NOT_ALLOWED', `${method} is not served here`, `this path is read-only: ${methods}`)
 }
 
 /** As much of a header as is told to its sender. */

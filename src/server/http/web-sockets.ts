@@ -12,7 +12,13 @@ export interface WebSocketRoute {
   /** A longer message ends its connection with code 1009 and the reason. */
   readonly messageBytesMax: number
   /** Called with each new connection, which belongs to the callee from then on. */
-  readonly onConnection: (socket: WebSocket, remote: Address, visitor: Visitor) => void
+  readonly onConnection: (socket: WebSocket, remote: Address, client: WebSocketClient) => void
+}
+
+export interface WebSocketClient {
+  readonly visitor: Visitor
+  /** What `WriteGuard` says about it. */
+  readonly writeRefusal: Problem | null
 }
 
 interface Mounted {
@@ -42,7 +48,7 @@ export class WebSockets {
     return problem('UNKNOWN_PATH', `there is no WebSocket at ${path.slice(0, 200)}`, 'see docs/http.md')
   }
 
-  open(path: string, request: IncomingMessage, socket: Duplex, head: Buffer, visitor: Visitor): void {
+  open(path: string, request: IncomingMessage, socket: Duplex, head: Buffer, client: WebSocketClient): void {
     const mounted = this.#mounted.get(path)
     invariant(mounted !== undefined, 'only paths that are mounted are opened')
     mounted.server ??= newServer(mounted.route)
@@ -53,7 +59,7 @@ export class WebSockets {
           // An error is always followed by `close`.
           webSocket.on('error', () => undefined)
           sayWhy(webSocket, mounted.route)
-          mounted.route.onConnection(webSocket, { host: plainHost(remoteAddress), port: remotePort }, visitor)
+          mounted.route.onConnection(webSocket, { host: plainHost(remoteAddress), port: remotePort }, client)
         }),
       error => {
         mounted.server = null

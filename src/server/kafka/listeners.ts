@@ -14,7 +14,7 @@ import type { LoginLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import { kafkaFraming, type Service } from '../net/connection.ts'
 import { type ConnectionLimits, defaultLimits } from '../net/connection-limits.ts'
-import { Listener } from '../net/listener.ts'
+import { Listener, type SharedLimits } from '../net/listener.ts'
 import { asksLogin, type KafkaListener, listenerText, usesTls } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/settings.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
@@ -94,6 +94,10 @@ export class KafkaDoors {
   /** Bytes of requests that are arriving or in flight. */
   get requestBytes(): number {
     return this.#first.listener.requestBytes
+  }
+
+  get sharedLimits(): SharedLimits {
+    return this.#first.listener.sharedLimits
   }
 
   /** What tools are told of as configs. Without `listeners` there is one, which Kafka calls by its protocol. */

@@ -79,6 +79,15 @@ export interface ListenerOptions<F extends Frame = Rope> {
   readonly onFault: (error: unknown) => void
 }
 
+/** A listener's limits, for clients that come by another port. */
+export interface SharedLimits {
+  readonly requests: RequestBudget
+  readonly responses: AnswerBudget
+  /** Counts a connection until `leave`, or says which limit it would exceed. */
+  enter(address: string): string | null
+  leave(address: string): void
+}
+
 export class Listener<F extends Frame = Rope> {
   readonly #options: ListenerOptions<F>
   readonly #log: RateLimitedLog
@@ -180,6 +189,20 @@ export class Listener<F extends Frame = Rope> {
   /** Bytes of records that were read for clients and that they have not taken, of all connections. */
   get answerBytes(): number {
     return this.#answers.usedBytes
+  }
+
+  get sharedLimits(): SharedLimits {
+    const { holdMs, clock } = this.#options
+    const enter = (address: string) => {
+      const why =
+        this.#crowd.boundAt(address) ??
+        ((holdMs?.(address) ?? 0) > 0 ? beyondQuota : null) ??
+        this.#arrivals.whyNot(address, { logsIn: false, nowMs: clock.monotonicMs(), waitMs: 0 })
+      if (why === null) this.#crowd.enter(address)
+      else this.#log.warn('too many', { client: address }, turnedAway(why))
+      return why === null ? null : turnedAway(why)
+    }
+    return { requests: this.#budget, responses: this.#answers, enter, leave: address => this.#crowd.leave(address) }
   }
 
   /** Closes every connection, whatever is under way there; new ones are accepted as before. */

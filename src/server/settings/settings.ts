@@ -60,6 +60,8 @@ export interface Settings {
   readonly httpPort: DoorPort | null
   /** Names by which HTTP may be asked, besides those of loopback, the host and the advertised one. */
   readonly httpNames: readonly string[]
+  /** Left out for `local`. */
+  readonly httpWrites?: HttpWrites
   /** Made at the start where he is not there yet, as a super user. */
   readonly firstUser: FirstUser | null
   /** Made or updated at the start; left out if `sasl.jaas.config` lists none. */
@@ -82,6 +84,9 @@ export interface Settings {
 
 /** The id of a cluster as its tools show it. */
 export type ClusterName = string
+
+const httpWrites = ['local', 'any', 'off'] as const
+export type HttpWrites = (typeof httpWrites)[number]
 
 export interface GivenNodeId {
   readonly nodeId: NodeId

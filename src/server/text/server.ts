@@ -108,7 +108,7 @@ export class TextServer {
   get webSocketRoute(): WebSocketRoute {
     return {
       messageBytesMax: Math.min(this.#options.limits.frameBytesMax, messageBytesLimit),
-      onConnection: (socket, remote, visitor) => this.#sockets.accept(socket, remote, this.#clientOf(visitor)),
+      onConnection: (socket, remote, { visitor }) => this.#sockets.accept(socket, remote, this.#clientOf(visitor)),
     }
   }
 

@@ -1,0 +1,65 @@
+/** Sends acknowledgements. One request is in flight at a time, and those that are made meanwhile share the next. */
+import { nextTurn } from '../platform/real-time.ts'
+import { type QueueParts, Retries } from './retries.ts'
+import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
+
+interface Pending {
+  readonly acknowledgement: Acknowledgement
+  readonly sinceMs: number
+  readonly resolve: (lockMs: number) => void
+  readonly reject: (error: unknown) => void
+}
+
+const batchMax = 5_000
+
+export class Acknowledgements {
+  readonly #parts: QueueParts
+  readonly #retries: Retries
+  #pending: Pending[] = []
+  #sending: Promise<void> | null = null
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#retries = new Retries(parts)
+  }
+
+  /** Resolves when it is durable; after a renewal, with the duration of the lock. */
+  send(acknowledgement: Acknowledgement): Promise<number> {
+    return new Promise((resolve, reject) => {
+      this.#pending.push({ acknowledgement, sinceMs: this.#parts.clock.monotonicMs(), resolve, reject })
+      this.#sending ??= this.#sendAll()
+    })
+  }
+
+  async drained(): Promise<void> {
+    await this.#sending
+  }
+
+  async #sendAll(): Promise<void> {
+    do {
+      await nextTurn()
+      const again = await this.#send(this.#pending.splice(0, batchMax))
+      if (again.length === 0) this.#retries.succeeded()
+      else {
+        this.#pending = again.concat(this.#pending)
+        await this.#retries.backOff()
+      }
+    } while (this.#pending.length > 0)
+    this.#sending = null
+  }
+
+  /** Returns those that are to be sent again. */
+  async #send(batch: readonly Pending[]): Promise<Pending[]> {
+    const { transport, name } = this.#parts
+    const acknowledgements = batch.map(({ acknowledgement }) => acknowledgement)
+    const results = await transport
+      .acknowledge(name, acknowledgements)
+      .catch((error): AcknowledgeResult[] => batch.map(() => error))
+    return batch.filter(({ sinceMs, resolve, reject }, index) => {
+      const result = results[index]
+      if (typeof result === 'number') return void resolve(result)
+      const final = this.#retries.finalError(result, sinceMs)
+      return final === null || void reject(final)
+    })
+  }
+}

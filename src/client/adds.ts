@@ -1,0 +1,150 @@
+/**
+ * Sends added jobs. One request is in flight at a time, and the jobs that are added meanwhile share the next. That also keeps jobs in
+ * the order of the calls, across retries.
+ */
+import { nextTurn } from '../platform/real-time.ts'
+import { type QueueParts, Retries } from './retries.ts'
+import { type Added, type AddOutcome, isRetriable, type OutgoingRecord } from './transport.ts'
+
+/** One call of `add`. */
+interface Call {
+  readonly records: readonly OutgoingRecord[]
+  readonly places: Added[]
+  readonly sinceMs: number
+  readonly resolve: (places: Added[]) => void
+  readonly reject: (error: unknown) => void
+  /** The records before this index are written. */
+  next: number
+  /** It was in a request that the broker refused, perhaps for another call's record. */
+  isAlone: boolean
+  isDone: boolean
+}
+
+interface Batch {
+  readonly records: OutgoingRecord[]
+  /** For each record, its call and its index there. */
+  readonly calls: Call[]
+  readonly indexes: number[]
+}
+
+const recordsMax = 2_000
+/** In characters or bytes. JSON may need six bytes for each, and the request still fits the broker's limit. */
+const sizeMax = 1 << 20
+
+export class Adds {
+  readonly #parts: QueueParts
+  readonly #retries: Retries
+  /** Oldest first. The calls before `#first` are done. */
+  #calls: Call[] = []
+  #first = 0
+  #sending: Promise<void> | null = null
+  /** A call that waits behind others does not time out while those are written. */
+  #progressMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#retries = new Retries(parts)
+  }
+
+  add(records: readonly OutgoingRecord[]): Promise<Added[]> {
+    if (records.length === 0) return Promise.resolve([])
+    return new Promise((resolve, reject) => {
+      const sinceMs = this.#parts.clock.monotonicMs()
+      this.#calls.push({ records, places: [], sinceMs, resolve, reject, next: 0, isAlone: false, isDone: false })
+      this.#sending ??= this.#sendAll()
+    })
+  }
+
+  /** Resolves when every call has its outcome. */
+  async drained(): Promise<void> {
+    await this.#sending
+  }
+
+  async #sendAll(): Promise<void> {
+    do {
+      // Callers that were just answered add their next jobs first.
+      await nextTurn()
+      await this.#send(this.#nextBatch())
+      this.#dropDone()
+    } while (this.#first < this.#calls.length)
+    this.#sending = null
+  }
+
+  #nextBatch(): Batch {
+    const batch: Batch = { records: [], calls: [], indexes: [] }
+    let size = 0
+    for (let at = this.#first; at < this.#calls.length; at++) {
+      const call = this.#calls[at] as Call
+      if (call.isDone) continue
+      for (let index = call.next; index < call.records.length; index++) {
+        if (call.places[index] !== undefined) continue
+        const record = call.records[index] as OutgoingRecord
+        size += sizeOf(record)
+        if (batch.records.length === recordsMax || (size > sizeMax && batch.records.length > 0)) return batch
+        batch.records.push(record)
+        batch.calls.push(call)
+        batch.indexes.push(index)
+      }
+      if (call.isAlone) break
+    }
+    return batch
+  }
+
+  async #send({ records, calls, indexes }: Batch): Promise<void> {
+    const { transport, name, clock } = this.#parts
+    const { places, error } = await transport
+      .add(name.topic, records)
+      .catch((error): AddOutcome => ({ places: [], error }))
+    for (const [at, place] of places.entries()) {
+      if (place !== null) written(calls[at] as Call, indexes[at] as number, place)
+    }
+    if (error === null) {
+      this.#progressMs = clock.monotonicMs()
+      return this.#retries.succeeded()
+    }
+    if (isRetriable(error)) {
+      this.#timeOut(error)
+      return this.#retries.backOff()
+    }
+    const refused = new Set(calls.filter(call => !call.isDone))
+    for (const call of refused) {
+      if (refused.size === 1) fail(call, error)
+      else call.isAlone = true
+    }
+  }
+
+  #timeOut(error: unknown): void {
+    for (let at = this.#first; at < this.#calls.length; at++) {
+      const call = this.#calls[at] as Call
+      const final = this.#retries.finalError(error, Math.max(call.sinceMs, this.#progressMs))
+      if (final === null) return
+      fail(call, final)
+    }
+  }
+
+  #dropDone(): void {
+    while (this.#calls[this.#first]?.isDone === true) this.#first++
+    if (this.#first * 2 < this.#calls.length) return
+    this.#calls = this.#calls.slice(this.#first)
+    this.#first = 0
+  }
+}
+
+function written(call: Call, index: number, place: Added): void {
+  call.places[index] = place
+  while (call.places[call.next] !== undefined) call.next++
+  if (call.next < call.records.length) return
+  call.isDone = true
+  call.resolve(call.places)
+}
+
+function fail(call: Call, error: unknown): void {
+  call.isDone = true
+  call.reject(error)
+}
+
+function sizeOf({ key, value, headers }: OutgoingRecord): number {
+  let size = (key?.length ?? 0) + value.length
+  for (const [name, bytes] of headers) size += name.length + (bytes?.length ?? 0) + 64
+  return size
+}

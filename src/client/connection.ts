@@ -1,0 +1,33 @@
+/** `connect()`: queues of a remote broker or cluster, over its HTTP port. */
+import { TidelogError } from '../base/errors.ts'
+import { type ConnectOptions, HttpClient } from './http-client.ts'
+import { HttpTransport } from './http-transport.ts'
+import { type OpenQueue, type Queue, queueOpener } from './queue.ts'
+
+export interface Connection extends AsyncDisposable {
+  readonly queue: OpenQueue
+  /** Closes its queues gracefully, and then its sockets. */
+  close(): Promise<void>
+}
+
+/**
+ * Sends nothing before the first `queue()`. With several URLs of one cluster, it uses one node until that fails, and then the next.
+ * Throws `CONFIG` for a URL or an option that cannot be used.
+ *
+ *     await using tidelog = connect('https://a.example:8080', { user: 'mailer', password })
+ *     const mail = await tidelog.queue<Mail>('mail')
+ */
+export function connect(urls: string | URL | readonly (string | URL)[], options: ConnectOptions = {}): Connection {
+  const client = new HttpClient(Array.isArray(urls) ? urls : [urls], options)
+  const open = new Set<Queue<never>>()
+  const transport = (timeoutMs: number) => {
+    if (closing !== null) throw new TidelogError('CLOSED', 'The connection is closed.')
+    return new HttpTransport(client, timeoutMs)
+  }
+  let closing: Promise<void> | null = null
+  const close = () => {
+    closing ??= Promise.all([...open].map(queue => queue.close())).then(() => client.close())
+    return closing
+  }
+  return { queue: queueOpener({ transport, open }), close, [Symbol.asyncDispose]: close }
+}

@@ -1,0 +1,134 @@
+/** One delivery of a record to this program. */
+import { asError, TidelogError } from '../base/errors.ts'
+import { checkOptions, wholeNumber, wrongUse } from './arguments.ts'
+import type { ValueCodec } from './codec.ts'
+import type { Lock, Locks } from './locks.ts'
+import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } from './transport.ts'
+
+export interface Job<T> {
+  readonly value: T
+  /** As UTF-8 text. */
+  readonly key: string | null
+  /** As UTF-8 text. Of headers with the same name, the last. */
+  readonly headers: Readonly<Record<string, string | null>>
+  /** The bytes of the record, for keys and headers that are not text. */
+  readonly raw: RawRecord
+  readonly topic: string
+  /** Partition and offset identify a job across its deliveries. */
+  readonly partition: number
+  readonly offset: number
+  /** When the job was added, in milliseconds since 1970. */
+  readonly timestampMs: number
+  /** 1 for the first delivery. */
+  readonly attempt: number
+  /** Aborts when the lock is lost, so that another worker may get the job, or when the worker is aborted. */
+  readonly signal: AbortSignal
+  /** Finishes the job. Like the three others, it resolves when the broker has confirmed it, and may throw `LOCK_LOST`. */
+  accept(): Promise<void>
+  /** Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. */
+  release(options?: { readonly delayMs?: number }): Promise<void>
+  /** Gives the job up without further attempts. It is dead. */
+  reject(): Promise<void>
+  /** Starts the lock's period again. A worker does this by itself. */
+  renew(): Promise<void>
+}
+
+export interface RawRecord {
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  readonly headers: readonly (readonly [name: string, value: Buffer | null])[]
+}
+
+export class LockedJob<T> implements Job<T> {
+  readonly value: T
+  readonly key: string | null
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
+  readonly attempt: number
+  readonly #lock: Lock
+  readonly #locks: Locks
+  #outcome: { readonly type: Acknowledgement['type']; readonly confirmed: Promise<void> } | null = null
+
+  constructor(topic: string, value: T, lock: Lock, locks: Locks) {
+    const { key, partition, offset, timestampMs, deliveryCount } = lock.delivery
+    this.value = value
+    this.key = key === null ? null : textOf(key)
+    this.topic = topic
+    this.partition = partition
+    this.offset = offset
+    this.timestampMs = timestampMs
+    this.attempt = deliveryCount
+    this.#lock = lock
+    this.#locks = locks
+  }
+
+  get headers(): Job<T>['headers'] {
+    const { headers } = this.#lock.delivery
+    return Object.fromEntries(headers.map(([name, value]) => [name, value === null ? null : textOf(value)]))
+  }
+
+  get raw(): RawRecord {
+    const { key, value, headers } = this.#lock.delivery
+    return { key: rawOf(key), value: rawOf(value), headers: headers.map(([name, bytes]) => [name, rawOf(bytes)]) }
+  }
+
+  get signal(): AbortSignal {
+    return this.#lock.signal
+  }
+
+  accept(): Promise<void> {
+    return this.#finish('accept')
+  }
+
+  release(options: { readonly delayMs?: number } = {}): Promise<void> {
+    checkOptions(options, ['delayMs'], 'release()')
+    const { delayMs } = options
+    return this.#finish('release', delayMs === undefined ? undefined : wholeNumber('delayMs', delayMs, 0))
+  }
+
+  reject(): Promise<void> {
+    return this.#finish('reject')
+  }
+
+  renew(): Promise<void> {
+    return this.#locks.renew(this.#lock)
+  }
+
+  /** For the worker, when the handler has ended. What the handler did itself comes first. */
+  settle(type: 'accept' | 'release'): Promise<void> {
+    return this.#outcome?.confirmed ?? this.#finish(type)
+  }
+
+  abort(reason: unknown): void {
+    this.#lock.abort(reason)
+  }
+
+  #finish(type: Acknowledgement['type'], delayMs?: number): Promise<void> {
+    if (this.#outcome?.type === type) return this.#outcome.confirmed
+    if (this.#outcome !== null) throw wrongUse(`${type}() was called after ${this.#outcome.type}() of the same job.`)
+    const { receipt } = this.#lock.delivery
+    const acknowledgement = delayMs === undefined ? { receipt, type } : { receipt, type, delayMs }
+    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing)
+    // A handler need not await it: its worker does, and reports a failure.
+    if (this.#lock.isRenewed) confirmed.catch(nothing)
+    this.#outcome = { type, confirmed }
+    return confirmed
+  }
+}
+
+/** Throws `CORRUPT`. */
+export function decodeValue<T>(codec: ValueCodec<T>, topic: string, { value, partition, offset }: Delivery): T {
+  try {
+    if (value === null) throw new Error('it has no value')
+    return codec.decode(value)
+  } catch (error) {
+    const message = `The record at offset ${offset} of ${topic}-${partition} cannot be decoded: ${asError(error).message}`
+    throw new TidelogError('CORRUPT', message, error)
+  }
+}
+
+const rawOf = (bytes: Bytes | null) => (bytes === null ? null : bufferOf(bytes))
+
+function nothing(): void {}

@@ -1,0 +1,134 @@
+/** The locks that a queue holds: one timer renews them, and notices those that have run out. */
+import { TidelogError } from '../base/errors.ts'
+import type { Timer } from '../io/clock.ts'
+import { Acknowledgements } from './acknowledgements.ts'
+import type { QueueParts } from './retries.ts'
+import type { Acknowledgement, Delivery } from './transport.ts'
+
+/** The lock of one delivery. */
+export class Lock {
+  readonly delivery: Delivery
+  /** A worker's locks are renewed for it. A job from `take()` may be forgotten, and must not stay locked for ever. */
+  readonly isRenewed: boolean
+  lockMs: number
+  sinceMs: number
+  /** A renewal is in flight, or the broker has refused one. */
+  isRenewing = false
+  /** Why the last renewal failed. */
+  renewalError: unknown
+  #controller: AbortController | null = null
+  #abort: { readonly reason: unknown } | null = null
+
+  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number) {
+    this.delivery = delivery
+    this.isRenewed = isRenewed
+    this.lockMs = delivery.lockMs
+    this.sinceMs = nowMs
+  }
+
+  /** Made on demand: most handlers never read it, and it costs more than the rest of a job. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#abort !== null) this.#controller.abort(this.#abort.reason)
+    return this.#controller.signal
+  }
+
+  abort(reason: unknown): void {
+    this.#abort ??= { reason }
+    this.#controller?.abort(reason)
+  }
+}
+
+const checksPerLock = 10
+const checkMsMax = 1_000
+/** The part of a lock's duration after which it is renewed. The rest is time for retries. */
+const renewAfter = 1 / 3
+
+export class Locks {
+  readonly #parts: QueueParts
+  readonly #acknowledgements: Acknowledgements
+  /** Apart from the others, which wait for the disk. */
+  readonly #renewals: Acknowledgements
+  readonly #held = new Set<Lock>()
+  #timer: Timer | null = null
+  #checkMs = 0
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#acknowledgements = new Acknowledgements(parts)
+    this.#renewals = new Acknowledgements(parts)
+  }
+
+  hold(delivery: Delivery, isRenewed: boolean): Lock {
+    const lock = new Lock(delivery, isRenewed, this.#parts.clock.monotonicMs())
+    this.#held.add(lock)
+    this.#watch(lock)
+    return lock
+  }
+
+  /** Accepts, releases or rejects. It is sent even if the lock seems to have run out: the broker decides. */
+  finish(lock: Lock, acknowledgement: Acknowledgement): Promise<number> {
+    this.#held.delete(lock)
+    return this.#acknowledgements.send(acknowledgement)
+  }
+
+  async renew(lock: Lock): Promise<void> {
+    // The broker starts the new period later than this, so the lock never lasts longer here than there.
+    const sinceMs = this.#parts.clock.monotonicMs()
+    try {
+      lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' })
+      lock.sinceMs = sinceMs
+      this.#watch(lock)
+    } catch (error) {
+      if (error instanceof TidelogError && error.code === 'LOCK_LOST') this.#lose(lock, error)
+      throw error
+    }
+  }
+
+  /** Waits for the acknowledgements that were made. The other locks run out in the broker. */
+  async close(): Promise<void> {
+    await this.#acknowledgements.drained()
+    this.#timer?.cancel()
+    this.#timer = null
+    for (const lock of this.#held) this.#lose(lock, new TidelogError('CLOSED', 'The queue is closed.'))
+  }
+
+  #watch({ lockMs }: Lock): void {
+    const checkMs = Math.min(lockMs / checksPerLock, checkMsMax)
+    if (this.#timer !== null && this.#checkMs <= checkMs) return
+    this.#timer?.cancel()
+    this.#checkMs = checkMs
+    this.#timer = this.#parts.clock.setTimer(checkMs, () => this.#check())
+  }
+
+  #check(): void {
+    this.#timer = null
+    const nowMs = this.#parts.clock.monotonicMs()
+    for (const lock of this.#held) {
+      const ageMs = nowMs - lock.sinceMs
+      if (ageMs >= lock.lockMs) {
+        const message = `The lock ran out after ${lock.lockMs} ms; the job may be delivered again.`
+        this.#lose(lock, new TidelogError('LOCK_LOST', message, lock.renewalError))
+        continue
+      }
+      if (lock.isRenewed && !lock.isRenewing && ageMs >= lock.lockMs * renewAfter) void this.#keep(lock)
+      this.#watch(lock)
+    }
+  }
+
+  async #keep(lock: Lock): Promise<void> {
+    lock.isRenewing = true
+    try {
+      await this.renew(lock)
+      lock.isRenewing = false
+    } catch (error) {
+      lock.renewalError = error
+      lock.isRenewing = !(error instanceof TidelogError && error.code === 'TIMED_OUT')
+    }
+  }
+
+  /** A renewal that crosses the job's own acknowledgement fails too, and that is no loss. */
+  #lose(lock: Lock, reason: TidelogError): void {
+    if (this.#held.delete(lock)) lock.abort(reason)
+  }
+}

@@ -1,0 +1,246 @@
+/** A queue as a program uses it, over any transport: a share group on a topic. See docs/queues.md. */
+import { TidelogError } from '../base/errors.ts'
+import type { Clock } from '../io/clock.ts'
+import { nodeClock } from '../platform/clock.ts'
+import { Adds } from './adds.ts'
+import { checkOptions, nameOf, wholeNumber, wrongUse } from './arguments.ts'
+import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
+import { decodeValue, type Job, LockedJob } from './job.ts'
+import { Locks } from './locks.ts'
+import { type QueueParts, retrying } from './retries.ts'
+import { Takes, takeMax } from './takes.ts'
+import type {
+  Added,
+  Bytes,
+  Delivery,
+  OutgoingRecord,
+  QueueInfo,
+  QueueSettings,
+  RetriedJobs,
+  Transport,
+} from './transport.ts'
+import {
+  type ErrorListener,
+  type Handler,
+  type JobSource,
+  RunningWorker,
+  reportError,
+  type Worker,
+  type WorkOptions,
+} from './worker.ts'
+
+export interface QueueOptions<T> extends QueueSettings {
+  /** The share group. Each job goes to one worker of each group. The name of the topic by default. */
+  readonly group?: string
+  /** How values are stored. `json` by default. */
+  readonly codec?: 'json' | 'string' | 'bytes' | Codec<T>
+  /** How long a call is retried while no broker can serve it. 30 seconds by default. */
+  readonly timeoutMs?: number
+  /** Receives what handlers throw, lost locks, records that cannot be decoded, and outages. By default they go to standard error. */
+  readonly onError?: ErrorListener<T>
+}
+
+export interface NewJob<T> extends AddOptions {
+  readonly value: T
+  /** Jobs with the same key go to the same partition. */
+  readonly key?: Bytes | null
+  readonly headers?: Readonly<Record<string, Bytes | null>>
+}
+
+export interface AddOptions {
+  /** No worker gets the job before this time has passed. */
+  readonly delayMs?: number
+}
+
+export interface TakeOptions {
+  /** 1 by default. Fewer may come even if more are ready. */
+  readonly max?: number
+  /** How long to wait for the first job. 0 by default. */
+  readonly waitMs?: number
+  /** Ends the wait. */
+  readonly signal?: AbortSignal
+}
+
+/** Opens a queue: creates its topics if necessary, and stores the settings that differ. */
+export interface OpenQueue {
+  (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
+  (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
+  <T = unknown>(topic: string, options?: QueueOptions<T>): Promise<Queue<T>>
+}
+
+export interface Queue<T> extends AsyncDisposable {
+  readonly topic: string
+  readonly group: string
+  /**
+   * Resolves when the job is durable. Jobs with the same key are stored in the order of the calls.
+   *
+   * If a response is lost, the job is sent again and may then be in the queue twice. After `TIMED_OUT`, it may or may not be there.
+   */
+  add(job: NewJob<T>, options?: AddOptions): Promise<Added>
+  /** The same for many jobs. This is not atomic: after an error, some of them may be in the queue. */
+  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<Added[]>
+  /** Starts a worker, which renews the locks of its jobs and outlasts restarts of the broker. */
+  work(handler: Handler<T>, options?: WorkOptions<T>): Worker
+  /** Locks jobs without a worker. The caller acknowledges each, and renews its lock if necessary. */
+  take(options?: TakeOptions): Promise<Job<T>[]>
+  info(): Promise<QueueInfo>
+  /** Puts the jobs in the group's dead-letter topic back into their queues, with all their attempts. */
+  retryDead(): Promise<RetriedJobs>
+  /** Stops the workers gracefully, and waits for added jobs and acknowledgements. */
+  close(): Promise<void>
+}
+
+const timeoutMsDefault = 30_000
+const settingNames = ['partitions', 'attempts', 'backoffMs', 'backoffMsMax', 'lockMs', 'order', 'deadLetters']
+const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
+const jobNames = ['value', 'key', 'headers', 'delayMs']
+const addNames = ['delayMs']
+
+export interface QueueHost {
+  readonly transport: (timeoutMs: number) => Transport
+  readonly clock?: Clock
+  /** Holds each queue while it is open. */
+  readonly open?: Set<Queue<never>>
+}
+
+export function queueOpener({ transport, clock = nodeClock, open }: QueueHost): OpenQueue {
+  return async <T>(topic: string, options: QueueOptions<T> = {}) => {
+    checkOptions(options, optionNames, 'queue()')
+    const { group = topic, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
+    const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
+    const parts = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
+    const queue: Queue<T> = new OpenedQueue(parts, codecOf(codec), onError, () => open?.delete(queue as Queue<never>))
+    await retrying(parts, () => parts.transport.setUp(name, settings))
+    open?.add(queue as Queue<never>)
+    return queue
+  }
+}
+
+class OpenedQueue<T> implements Queue<T> {
+  readonly topic: string
+  readonly group: string
+  readonly #parts: QueueParts
+  readonly #codec: ValueCodec<T>
+  readonly #onClosed: () => void
+  readonly #adds: Adds
+  readonly #takes: Takes
+  readonly #locks: Locks
+  readonly #source: JobSource<T>
+  readonly #workers = new Set<RunningWorker<T>>()
+  /** Of the calls of `take()` that wait. */
+  readonly #waits = new Set<AbortController>()
+  #closing: Promise<void> | null = null
+  /** Later than `#closing`: handlers that are finishing may still add jobs. */
+  #isClosed = false
+
+  constructor(parts: QueueParts, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
+    this.topic = parts.name.topic
+    this.group = parts.name.group
+    this.#parts = parts
+    this.#codec = codec
+    this.#onClosed = onClosed
+    this.#adds = new Adds(parts)
+    this.#takes = new Takes(parts)
+    this.#locks = new Locks(parts)
+    this.#source = {
+      clock: parts.clock,
+      onError,
+      take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
+      open: (delivery, report) => this.#open(delivery, true, report),
+    }
+  }
+
+  add(job: NewJob<T>, options?: AddOptions): Promise<Added>
+  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<Added[]>
+  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<Added | Added[]> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, addNames, 'add()')
+    if (Array.isArray(jobs)) return this.#adds.add(jobs.map(job => this.#recordOf(job, options)))
+    return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as Added
+  }
+
+  work(handler: Handler<T>, options: WorkOptions<T> = {}): Worker {
+    if (this.#closing !== null) throw closed()
+    const worker = new RunningWorker(this.#source, handler, options)
+    this.#workers.add(worker)
+    void worker.ended.then(() => this.#workers.delete(worker))
+    return worker
+  }
+
+  async take(options: TakeOptions = {}): Promise<Job<T>[]> {
+    if (this.#closing !== null) throw closed()
+    checkOptions(options, ['max', 'waitMs', 'signal'], 'take()')
+    const max = wholeNumber('max', options.max ?? 1, 1, takeMax)
+    const untilMs = this.#parts.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
+    const wait = new AbortController()
+    const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
+    const report = (error: unknown) => reportError(this.#source.onError, error)
+    this.#waits.add(wait)
+    try {
+      for (;;) {
+        const deliveries = await this.#takes.take(() => max, untilMs - this.#parts.clock.monotonicMs(), signal)
+        const jobs = deliveries.flatMap(delivery => this.#open(delivery, false, report) ?? [])
+        if (jobs.length > 0 || deliveries.length === 0 || this.#parts.clock.monotonicMs() >= untilMs) return jobs
+      }
+    } finally {
+      this.#waits.delete(wait)
+    }
+  }
+
+  async info(): Promise<QueueInfo> {
+    if (this.#isClosed) throw closed()
+    return retrying(this.#parts, () => this.#parts.transport.info(this.#parts.name))
+  }
+
+  async retryDead(): Promise<RetriedJobs> {
+    if (this.#isClosed) throw closed()
+    return retrying(this.#parts, () => this.#parts.transport.retryDead(this.#parts.name))
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #close(): Promise<void> {
+    for (const wait of this.#waits) wait.abort()
+    await Promise.all([...this.#workers].map(worker => worker.stop()))
+    this.#isClosed = true
+    await Promise.all([this.#adds.drained(), this.#locks.close()])
+    this.#onClosed()
+  }
+
+  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
+    if (typeof job !== 'object' || job === null || !('value' in job)) {
+      throw wrongUse("A job is an object with a value, as in add({ value: 'hello' }).")
+    }
+    checkOptions(job, jobNames, 'A job')
+    const { key = null, value, headers, delayMs = options.delayMs ?? 0 } = job
+    const headerOf = ([name, bytes]: [string, Bytes | null]) =>
+      [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
+    return {
+      key: key === null ? null : checkedBytes(key, 'The key of a job'),
+      value: this.#codec.encode(value),
+      headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
+      delayMs: wholeNumber('delayMs', delayMs, 0),
+    }
+  }
+
+  /** A record that cannot be decoded is a failed delivery, so that it is dead in the end. */
+  #open(delivery: Delivery, isRenewed: boolean, report: (error: unknown) => void): LockedJob<T> | null {
+    const lock = this.#locks.hold(delivery, isRenewed)
+    try {
+      return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks)
+    } catch (error) {
+      report(error)
+      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release' }).catch(report)
+      return null
+    }
+  }
+}
+
+const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

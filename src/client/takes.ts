@@ -1,0 +1,128 @@
+/**
+ * Takes jobs for workers and for `take()`. Takers that ask at the same time share a request, which asks for exactly what they can
+ * begin. Workers have one request in flight between them. Every job that a response brings goes to one of the request's takers, even
+ * to one that has stopped waiting: nothing stays locked unnoticed.
+ */
+import { setImmediate } from '../platform/real-time.ts'
+import { type QueueParts, Retries } from './retries.ts'
+import type { Delivery } from './transport.ts'
+
+interface Taker {
+  /** Read when the request is sent, since a worker frees more slots meanwhile. */
+  readonly max: () => number
+  /** Infinite for a worker. */
+  readonly untilMs: number
+  readonly signal: AbortSignal
+  readonly resolve: (deliveries: readonly Delivery[]) => void
+  readonly reject: (error: unknown) => void
+  /** Since when its requests have failed; null after one that did not. */
+  failingSinceMs: number | null
+  /** Of the request that asks for it now. */
+  request: AbortController | null
+}
+
+/** Short enough for proxies, and to notice a node that hangs. */
+const pollMsMax = 10_000
+export const takeMax = 10_000
+
+export class Takes {
+  readonly #parts: QueueParts
+  readonly #retries: Retries
+  #waiting: Taker[] = []
+  #isScheduled = false
+  #isPollingForWorkers = false
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#retries = new Retries(parts)
+  }
+
+  /** Resolves with at least one job, or with none after `waitMs` or an abort. */
+  async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]> {
+    if (signal.aborted) return []
+    const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>()
+    const untilMs = this.#parts.clock.monotonicMs() + waitMs
+    const taker: Taker = { max, untilMs, signal, resolve, reject, failingSinceMs: null, request: null }
+    const onAbort = () => {
+      if (taker.request !== null) return taker.request.abort()
+      this.#waiting = this.#waiting.filter(other => other !== taker)
+      resolve([])
+    }
+    signal.addEventListener('abort', onAbort)
+    this.#waiting.push(taker)
+    this.#schedule()
+    try {
+      return await promise
+    } finally {
+      signal.removeEventListener('abort', onAbort)
+    }
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      const isHeld = (taker: Taker) => this.#isPollingForWorkers && isWorker(taker)
+      const takers = this.#waiting.filter(taker => !isHeld(taker))
+      this.#waiting = this.#waiting.filter(isHeld)
+      if (takers.length > 0) void this.#poll(takers)
+    })
+  }
+
+  async #poll(takers: readonly Taker[]): Promise<void> {
+    const isForWorkers = takers.some(isWorker)
+    if (isForWorkers) this.#isPollingForWorkers = true
+    const request = new AbortController()
+    for (const taker of takers) taker.request = request
+    const unserved = await this.#request(takers, request.signal)
+    if (isForWorkers) this.#isPollingForWorkers = false
+    for (const taker of unserved) {
+      taker.request = null
+      if (taker.signal.aborted) taker.resolve([])
+    }
+    this.#waiting = unserved.filter(({ signal }) => !signal.aborted).concat(this.#waiting)
+    this.#schedule()
+  }
+
+  /** Returns the takers that have no outcome yet. */
+  async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
+    const { transport, name, clock } = this.#parts
+    const beganMs = clock.monotonicMs()
+    const counts = takers.map(({ max }) => max())
+    const total = counts.reduce((sum, count) => sum + count, 0)
+    const untilMs = takers.reduce((least, taker) => Math.min(least, taker.untilMs), beganMs + pollMsMax)
+    const waitMs = Math.max(Math.ceil(untilMs - beganMs), 0)
+    let deliveries: readonly Delivery[]
+    try {
+      deliveries = await transport.take(name, Math.min(total, takeMax), waitMs, signal)
+    } catch (error) {
+      if (signal.aborted) return takers
+      const patient = takers.filter(taker => !this.#givesUp(taker, error, beganMs))
+      if (patient.length > 0) await this.#retries.backOff(signal)
+      return patient
+    }
+    for (const taker of takers) taker.failingSinceMs = null
+    const nowMs = clock.monotonicMs()
+    // A broker that is stopping ends every wait at once.
+    if (deliveries.length === 0 && nowMs - beganMs < waitMs / 2) await this.#retries.backOff(signal)
+    else this.#retries.succeeded()
+    let given = 0
+    return takers.filter((taker, index) => {
+      const share = deliveries.slice(given, given + (counts[index] as number))
+      given += share.length
+      // A response has jobs of one partition, so only an empty one shows that there are no more.
+      if (share.length === 0 && (deliveries.length > 0 || nowMs < taker.untilMs)) return true
+      return void taker.resolve(share)
+    })
+  }
+
+  #givesUp(taker: Taker, error: unknown, beganMs: number): boolean {
+    taker.failingSinceMs ??= beganMs
+    const final = this.#retries.finalError(error, taker.failingSinceMs)
+    if (final !== null) taker.reject(final)
+    return final !== null
+  }
+}
+
+const isWorker = ({ untilMs }: Taker) => untilMs === Number.POSITIVE_INFINITY

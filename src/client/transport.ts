@@ -1,0 +1,123 @@
+/**
+ * What a queue needs of a broker, in this process or over HTTP. Each call is one attempt, and rejects with a `TidelogError`.
+ * `OVERLOADED` and `TIMED_OUT` mean that the call may be repeated, and that it may have had its effect.
+ */
+import { TidelogError } from '../base/errors.ts'
+
+/** A string stands for its UTF-8 bytes. */
+export type Bytes = string | Uint8Array
+
+export interface Transport {
+  setUp(queue: QueueName, settings: QueueSettings): Promise<void>
+  /** Resolves with an error, too, because some of the records may be written. */
+  add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome>
+  /** An abort ends the wait. Records that were locked before it are still returned. */
+  take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
+  acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
+  info(queue: QueueName): Promise<QueueInfo>
+  retryDead(queue: QueueName): Promise<RetriedJobs>
+}
+
+export interface QueueName {
+  readonly topic: string
+  readonly group: string
+}
+
+/** What `queue()` stores in the broker. A setting that is left out keeps its value there. */
+export interface QueueSettings {
+  /** Of the topic, if it has to be created. */
+  readonly partitions?: number
+  /** How often a job is delivered before it is dead: `share.delivery.count.limit`, 5 by default. */
+  readonly attempts?: number
+  /** The wait before the second attempt, which doubles with each further one. 0 by default. */
+  readonly backoffMs?: number
+  /** The longest wait between attempts. 15 minutes by default. */
+  readonly backoffMsMax?: number
+  /** How long a job stays locked without a renewal. 30 seconds by default. */
+  readonly lockMs?: number
+  /** With `key`, jobs with the same key run one after the other. */
+  readonly order?: 'none' | 'key'
+  /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
+  readonly deadLetters?: string
+}
+
+export interface OutgoingRecord {
+  readonly key: Bytes | null
+  readonly value: Bytes
+  readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
+  /** 0 for none. */
+  readonly delayMs: number
+}
+
+/** Where a job is stored. */
+export interface Added {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface AddOutcome {
+  /** Null for a record that is not known to be written. Empty if the broker refused all of them. */
+  readonly places: readonly (Added | null)[]
+  readonly error: TidelogError | null
+}
+
+export interface Delivery extends Added {
+  readonly receipt: string
+  readonly deliveryCount: number
+  readonly lockMs: number
+  readonly timestampMs: number
+  readonly key: Bytes | null
+  readonly value: Bytes | null
+  readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
+}
+
+export interface Acknowledgement {
+  readonly receipt: string
+  readonly type: 'accept' | 'release' | 'reject' | 'renew'
+  readonly delayMs?: number
+}
+
+/** After a renewal, how long the lock lasts. Otherwise 0, or the error. */
+export type AcknowledgeResult = number | TidelogError
+
+/** Sums over the partitions of the topic. */
+export interface QueueInfo {
+  /** Can be taken now. Includes records that the broker has not read yet, which may turn out to be delayed or blocked. */
+  readonly ready: number
+  /** Taken, and not acknowledged yet. */
+  readonly locked: number
+  /** Waiting for their delay or backoff to end. */
+  readonly delayed: number
+  /** Waiting for an earlier job with the same key. */
+  readonly blocked: number
+  /** Rejected, or out of attempts. */
+  readonly dead: number
+  /** Deleted by retention before they were finished. */
+  readonly expired: number
+  /** Age of the oldest unfinished job: 0 if there is none, null if it is unknown. */
+  readonly oldestAgeMs: number | null
+  /** Dead jobs that are not in the dead-letter topic yet. */
+  readonly deadLettersWaiting: number
+  /** Why they cannot be written there; null if nothing has failed. */
+  readonly deadLetterProblem: string | null
+}
+
+export interface RetriedJobs {
+  /** Jobs that will be delivered again. */
+  readonly retried: number
+  /** Dead letters whose job was deleted by retention, or is in the queue already. */
+  readonly skipped: number
+}
+
+export function isRetriable(error: unknown): error is TidelogError {
+  return error instanceof TidelogError && (error.code === 'OVERLOADED' || error.code === 'TIMED_OUT')
+}
+
+export function bufferOf(bytes: Bytes): Buffer {
+  if (typeof bytes === 'string') return Buffer.from(bytes)
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+export function textOf(bytes: Bytes): string {
+  return typeof bytes === 'string' ? bytes : bufferOf(bytes).toString()
+}

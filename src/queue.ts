@@ -1,0 +1,12 @@
+/** Queues of a remote broker or cluster, over HTTP. This loads none of the broker. See docs/queues.md. */
+// For programs in TypeScript that have no types of Node themselves.
+/// <reference types="node" preserve="true" />
+
+export { type ErrorCode, TidelogError } from './base/errors.ts'
+export type { Codec } from './client/codec.ts'
+export { type Connection, connect } from './client/connection.ts'
+export type { ConnectOptions } from './client/http-client.ts'
+export type { Job, RawRecord } from './client/job.ts'
+export type { AddOptions, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
+export type { Added, QueueInfo, RetriedJobs } from './client/transport.ts'
+export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'

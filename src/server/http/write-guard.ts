@@ -1,0 +1,110 @@
+/**
+ * The checks that every HTTP request passes before it may change something. The server has checked its Host header before, and the
+ * route checks its user and ACLs afterwards.
+ *
+ * A browser sends a user's stored credentials, and reaches loopback, for any page. So a request must come from a page of this same
+ * origin or from no page at all, and must be JSON, which a foreign page cannot send without a CORS preflight. None is ever granted.
+ */
+import type { IncomingMessage } from 'node:http'
+import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
+import { bodyBytesMax } from '../../wire/json-bytes.ts'
+import type { HttpWrites } from '../settings/settings.ts'
+import { type AllowedHosts, hostOf } from './hosts.ts'
+import { type Problem, problem } from './problem.ts'
+
+export interface GuardedRequest {
+  readonly request: IncomingMessage
+  /** The host that it asks for, with its port. */
+  readonly host: string | undefined
+  /** Whether the node has users or requires client certificates. */
+  readonly isAuthenticated: boolean
+}
+
+const proxyHeaders = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
+
+export class WriteGuard {
+  readonly #policy: HttpWrites
+  readonly #hosts: AllowedHosts
+
+  constructor(policy: HttpWrites, hosts: AllowedHosts) {
+    this.#policy = policy
+    this.#hosts = hosts
+  }
+
+  /** Null for a request whose body may be read. */
+  refusalOf(guarded: GuardedRequest): Problem | null {
+    if (!this.#isOwnPage(guarded)) return foreignPage
+    return this.#clientRefusal(guarded) ?? bodyRefusal(guarded.request)
+  }
+
+  /**
+   * The same for the queue commands on a WebSocket. Its page is always served by another port, so the origin's host must be loopback,
+   * the node's own or one that the operator has named. Any other IP address is foreign.
+   */
+  webSocketRefusalOf(guarded: GuardedRequest): Problem | null {
+    const { origin } = guarded.request.headers
+    const page = origin === undefined ? null : (hostOf(authorityOf(origin)) ?? '')
+    const isOwn = page === null || isLocalName(page) || page === hostOf(guarded.host ?? '') || this.#hosts.isNamed(page)
+    return isOwn ? this.#clientRefusal(guarded) : foreignPage
+  }
+
+  #isOwnPage({ request, host }: GuardedRequest): boolean {
+    const { origin, 'sec-fetch-site': site } = request.headers
+    if (site !== undefined && site !== 'same-origin' && site !== 'none') return false
+    if (origin === undefined) return true
+    const authority = authorityOf(origin)
+    if (authority !== '' && authority === host?.toLowerCase()) return true
+    // Behind a proxy that replaces the Host header, only the browser knows that the origin is the same.
+    return site === 'same-origin' && this.#hosts.allowsOrigin(origin)
+  }
+
+  #clientRefusal(guarded: GuardedRequest): Problem | null {
+    if (this.#policy === 'off') return disabled
+    return this.#policy === 'any' || guarded.isAuthenticated || isLocal(guarded) ? null : notLocal
+  }
+}
+
+/**
+ * A reverse proxy on this machine connects from loopback for clients from anywhere. It shows by a header of its own, by the public
+ * name in the Host header, or by HTTP/1.0, which nginx uses unless it is told otherwise. A sidecar connects to the pod's address.
+ */
+function isLocal({ request: { socket, headers, httpVersion }, host }: GuardedRequest): boolean {
+  return (
+    isLoopback(plainHost(socket.remoteAddress ?? '')) &&
+    isLoopback(plainHost(socket.localAddress ?? '')) &&
+    isLocalName(hostOf(host ?? '') ?? '') &&
+    httpVersion !== '1.0' &&
+    proxyHeaders.every(name => headers[name] === undefined)
+  )
+}
+
+const isLocalName = (name: string) => isLoopback(name) || name === '[::1]' || name.endsWith('.localhost')
+
+/** Empty for the origin `null` of a sandboxed page or a file. */
+const authorityOf = (origin: string) => /^https?:\/\/([^/?#@]+)$/.exec(origin.toLowerCase())?.[1] ?? ''
+
+function bodyRefusal({ headers }: IncomingMessage): Problem | null {
+  if (!/^application\/json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i.test(headers['content-type'] ?? '')) return notJson
+  if ((headers['content-encoding'] ?? 'identity').toLowerCase() !== 'identity') return compressed
+  return Number(headers['content-length'] ?? 0) > bodyBytesMax ? bodyTooLarge : null
+}
+
+export const bodyTooLarge = problem(
+  'BODY_TOO_LARGE',
+  `the body is longer than ${bodyBytesMax} bytes`,
+  'send fewer records in one request',
+)
+
+const foreignPage = problem(
+  'FOREIGN_ORIGIN',
+  'a web page from another origin may not change anything here',
+  'send the request from a server, not from a browser',
+)
+const disabled = problem('WRITES_DISABLED', 'this HTTP port is read-only', 'the node runs with --http-writes off')
+const notLocal = problem(
+  'WRITES_DISABLED',
+  'without authentication, only direct connections to localhost may change something',
+  'create a user, require client certificates, or start the node with --http-writes any',
+)
+const notJson = problem('NOT_JSON', 'the body must be JSON in UTF-8', 'send Content-Type: application/json')
+const compressed = problem('NOT_JSON', 'the body must not be compressed', 'send it without Content-Encoding')
