@@ -7,6 +7,7 @@ import { Command } from 'commander'
 import { takeClientConfig } from '../src/cli/client/client-config.ts'
 import { verbs } from '../src/cli/verbs.ts'
 import { brokerConfigNames, topicDefinition } from '../src/config/configs.ts'
+import { groupDefinition } from '../src/config/group-configs.ts'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
 import { readEnvironment } from '../src/server/settings/environment.ts'
@@ -130,13 +131,17 @@ describe('the manual names only what exists', () => {
       'security.protocol',
       'transaction.version',
       'broker.bootstrap',
+      'job.raw',
+      'job.signal',
       'journal.bytes',
       'rule.met',
+      'worker.done',
     ])
     const isFile = (name: string) => /\.(?:pem|key|properties|json|ya?ml|ts|js|md|log|conf|service)$/.test(name)
     const exists = (name: string) =>
       ofBroker.has(name) ||
       topicDefinition(name) !== undefined ||
+      groupDefinition(name) !== undefined ||
       isOfListener(name) ||
       others.has(name) ||
       isFile(name)
