@@ -9,6 +9,7 @@ import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { type ConnectionQuotas, connectionQuotas, liveConfigs } from '../config/dynamic-configs.ts'
 import { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
+import { RoutedQueueStore } from '../coordinator/groups/share/routed-queue-store.ts'
 import { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
 import { AskingVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
 import { LeftOpen } from '../coordinator/transactions/dangling-transactions.ts'
@@ -98,6 +99,7 @@ import { stagingHandlers } from './internal/compaction.ts'
 import { giveUpHandler } from './internal/give-up.ts'
 import { listNodesHandler } from './internal/list-nodes.ts'
 import { nodeHealthHandler } from './internal/node-health.ts'
+import { queueStateHandlers } from './internal/queue-state.ts'
 import { recoverHandler, surveyHandler } from './internal/recover.ts'
 import { repairHandlers } from './internal/repair.ts'
 import { copyHandlers } from './internal/replica-reads.ts'
@@ -272,6 +274,7 @@ export class Broker implements AsyncDisposable {
     const forwarder = calls === null ? null : new Forwarder({ storage, clock, calls })
     if (forwarder !== null && storage.clusterClock != null)
       storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
+    const queueStore = new RoutedQueueStore({ storage, groups, forwarder })
     const markers = new MarkerWriter({ storage, groups })
     const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
     this.#leftOpen = new LeftOpen({ storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal })
@@ -309,6 +312,8 @@ export class Broker implements AsyncDisposable {
       readReferrals: new ReadReferrals(clock),
       topicMaker: new TopicMaker(storage, configs),
       groups,
+      queueStore,
+      forwarder,
       transactions,
       verifier,
       transactionalAppends: new TransactionalAppends({ verifier, markers, clock, storage }),
@@ -334,6 +339,7 @@ export class Broker implements AsyncDisposable {
     const forPeers = [
       ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
       outcomesHandler(transactions),
+      ...queueStateHandlers(queueStore),
       ...(zones?.peerHandlers ?? []),
       ...(this.#takes?.handlers ?? []),
       ...copyHandlers(storage),
@@ -363,6 +369,11 @@ export class Broker implements AsyncDisposable {
   /** The coordinator of this node's groups, for simulated clients that call it as the handlers do. */
   get groups(): GroupCoordinator {
     return this.#parts.groups
+  }
+
+  /** The stored state of queues, for tests and simulated clients. */
+  get queueStore(): RoutedQueueStore {
+    return this.#parts.queueStore
   }
 
   /** As they are now: dynamic broker configs change them. */

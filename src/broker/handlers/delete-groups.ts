@@ -31,7 +31,7 @@ async function deleteGroup(groupId: string, context: RequestContext): Promise<Ka
   const { principal, parts } = context
   const rule = accessRules.deleteGroups
   if (!parts.access.check(principal, rule, groupId)) return rule.refusal
-  const { error, offsets = 0 } = await parts.groups.deleteGroup(groupId)
+  const { error, offsets = 0 } = await parts.queueStore.deleteGroup(groupId)
   if (error === 'NONE') tell(context, { event: 'group deleted', group: groupId, offsets })
   return error
 }

@@ -2,9 +2,11 @@
 
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
+import type { RoutedQueueStore } from '../../coordinator/groups/share/routed-queue-store.ts'
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -79,6 +81,9 @@ export interface BrokerParts {
   readonly relaying?: Relaying | null
   readonly topicMaker: TopicMaker
   readonly groups: GroupCoordinator
+  readonly queueStore: RoutedQueueStore
+  /** Null on a standalone node. */
+  readonly forwarder: Forwarder | null
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly transactionalAppends: TransactionalAppends

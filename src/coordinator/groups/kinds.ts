@@ -3,9 +3,11 @@ import type { UnknownRecord } from '../state/state-record.ts'
 import type { GroupRecord } from './model/group-record.ts'
 import type { GroupKind } from './model/membership.ts'
 import { decodeGroupRecord, decodeKindRecord } from './model/offsets-format.ts'
+import { shareKind } from './share/share-group.ts'
 
 const groupKinds: readonly GroupKind[] = [
   // One line for each kind.
+  shareKind,
 ]
 
 const byRecordType = new Map(groupKinds.flatMap(kind => kind.recordTypes.map(type => [type, kind] as const)))

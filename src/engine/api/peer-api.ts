@@ -39,6 +39,11 @@ export const peerKeys = {
   relayedRead: 20_056,
   clientRack: 20_057,
   replicateTopic: 20_060,
+  claimQueue: 20_082,
+  readQueue: 20_083,
+  writeQueues: 20_084,
+  summarizeQueues: 20_085,
+  fenceQueues: 20_086,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -16,6 +16,7 @@ import { TextDoor } from '../../broker/text/text-service.ts'
 import { compactionSettings } from '../../config/compaction-settings.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
+import { RoutedQueueStore } from '../../coordinator/groups/share/routed-queue-store.ts'
 import { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import { AskingVerifier } from '../../coordinator/transactions/coordinator-verifier.ts'
 import { LeftOpen } from '../../coordinator/transactions/dangling-transactions.ts'
@@ -132,6 +133,8 @@ function textDoor(
   const fetchWaits = new FetchWaits(clock)
   const doorParts: DoorParts = {
     ...parts,
+    queueStore: new RoutedQueueStore({ storage: engine, groups: parts.groups, forwarder: null }),
+    forwarder: null,
     served: [],
     storage: engine,
     clock,

@@ -5,6 +5,7 @@
  * Every call resolves. An error that `isTransient` accepts leaves the outcome open: repeat the call.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
+import type { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -16,7 +17,7 @@ export interface QueueStore {
   /**
    * Stores one round of changes in one append, and resolves when they are durable, with an error for each change:
    * - FENCED_STATE_EPOCH: the queue has another owner, or was reset or deleted. Drop it and load it again.
-   * - a transient error: send the same change under the same round again.
+   * - a transient error: send the same change under the same round again, or a change that includes it under a higher round.
    *
    * An owner has one round of a queue in flight, and numbers its rounds upwards from 1, with or without gaps. A round that is not above
    * the last stored one of a queue is a retry: it succeeds and changes nothing.
@@ -46,8 +47,8 @@ export interface LoadedQueue {
   readonly error: 'NONE'
   /** Below 2^53. It is never used again for this group id and partition, not even after the group was deleted. */
   readonly ownerEpoch: number
-  /** In the encoding of `queues/`. */
-  readonly state: Buffer
+  /** The caller's own copy. */
+  readonly state: QueueState
 }
 
 /**
@@ -61,7 +62,7 @@ export interface RefusedLoad {
 
 export interface QueueWrite extends QueueId {
   readonly ownerEpoch: number
-  /** In the encoding of `queues/`. */
+  /** From `encodeChange`. */
   readonly change: Buffer
 }
 
@@ -72,7 +73,7 @@ export interface QueueSummaries {
 
 export interface StoredSummary extends QueueId {
   readonly ownerEpoch: number
-  /** Of the last owner; -1 if there was none since the last reset. */
+  /** Of the last owner; -1 if there was none. */
   readonly leaderEpoch: number
   /** The lowest offset that is not finished. */
   readonly start: Offset

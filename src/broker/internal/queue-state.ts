@@ -1,0 +1,68 @@
+/** Handles the internal requests between partition leaders and the coordinators of share groups. */
+import type { Offset } from '../../base/ids.ts'
+import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import {
+  claimQueueApi,
+  fenceQueuesApi,
+  readQueueApi,
+  summarizeQueuesApi,
+  writeQueuesApi,
+} from '../../coordinator/groups/share/queue-messages.ts'
+import type { RoutedQueueStore } from '../../coordinator/groups/share/routed-queue-store.ts'
+import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { type Handler, handler } from '../request/handler.ts'
+
+export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
+  const { local } = store
+  return [
+    handler({
+      api: claimQueueApi,
+      handle: async ({ groupId, start, ...asked }) =>
+        portionResponse(await local.claim(groupId, { ...asked, start: start < 0 ? null : (start as Offset) })),
+      failed: (_request, error) => portionResponse(refusal(forLeader(error))),
+    }),
+    handler({
+      api: readQueueApi,
+      handle: async ({ groupId, ownerEpoch, fromPage, ...id }) =>
+        portionResponse(await local.portion(groupId, id, ownerEpoch, fromPage)),
+      failed: (_request, error) => portionResponse(refusal(forLeader(error))),
+    }),
+    handler({
+      api: writeQueuesApi,
+      async handle({ groupId, round, changes }) {
+        const outcome = await local.write(groupId, round, changes)
+        if (isRefused(outcome)) return { errorCode: kafkaErrors[outcome.error], errorCodes: [] }
+        return { errorCode: kafkaErrors.NONE, errorCodes: outcome.errors.map(error => kafkaErrors[error]) }
+      },
+      failed: (_request, error) => ({ errorCode: kafkaErrors[forLeader(error)], errorCodes: [] }),
+    }),
+    handler({
+      api: summarizeQueuesApi,
+      async handle({ groupId }) {
+        const { error, queues } = await local.summaries(groupId)
+        return { errorCode: kafkaErrors[error], queues }
+      },
+      failed: (_request, error) => ({ errorCode: kafkaErrors[forLeader(error)], queues: [] }),
+    }),
+    handler({
+      api: fenceQueuesApi,
+      handle({ groupId, queues }) {
+        store.fenced(groupId, queues)
+        return { errorCode: kafkaErrors.NONE }
+      },
+      failed: (_request, error) => ({ errorCode: kafkaErrors[error] }),
+    }),
+  ]
+}
+
+function portionResponse(outcome: Portion | Refused) {
+  if (!isRefused(outcome)) return { errorCode: kafkaErrors.NONE, errorMessage: null, ...outcome }
+  const { error, message } = outcome
+  return { errorCode: kafkaErrors[error], errorMessage: message, ownerEpoch: -1, parts: [], nextPage: -1 }
+}
+
+/** A request that timed out is repeated. */
+function forLeader(error: KafkaErrorName): KafkaErrorName {
+  return error === 'REQUEST_TIMED_OUT' ? 'COORDINATOR_NOT_AVAILABLE' : error
+}

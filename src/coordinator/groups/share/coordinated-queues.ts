@@ -1,0 +1,99 @@
+/** What this node does with queues as the coordinator of their groups. For other groups it responds NOT_COORDINATOR. */
+import { groupConfigsOf } from '../../../engine/api/group-configs.ts'
+import type { Storage } from '../../../engine/api/storage.ts'
+import type { GroupCoordinator } from '../coordinator.ts'
+import { isInternalGroup } from '../model/internal-groups.ts'
+import { isRefused, type Refused, refusal } from '../model/membership.ts'
+import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from './queue-store.ts'
+import { type ShareGroup, shareKind } from './share-group.ts'
+import type { Fenced, Outcomes, Portion, Reset } from './stored-queues.ts'
+
+export interface CoordinatedQueuesParts {
+  readonly storage: Storage
+  readonly groups: GroupCoordinator
+}
+
+/** The most that the key of a record can hold. */
+const groupIdBytesMax = 32_767
+
+export class CoordinatedQueues {
+  readonly #storage: Storage
+  readonly #groups: GroupCoordinator
+
+  constructor({ storage, groups }: CoordinatedQueuesParts) {
+    this.#storage = storage
+    this.#groups = groups
+  }
+
+  async claim(groupId: string, asked: LoadRequest): Promise<Portion | Refused> {
+    const storage = this.#storage
+    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(storage).requireLevel())
+    if (refused !== null) return refused
+    // The leader may have heard of a new partition before this node.
+    if (this.#partitionRefusal(asked) !== null && !(await storage.catchUp()))
+      return refusal('COORDINATOR_NOT_AVAILABLE')
+    return this.#groups.ask<ShareGroup, Portion>(shareKind, {
+      groupId,
+      creates: true,
+      run: ({ queues }, step, request) => {
+        const current = storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? 0
+        const why =
+          this.#partitionRefusal(asked) ?? (asked.leaderEpoch < current ? refusal('FENCED_LEADER_EPOCH') : null)
+        if (why === null) queues.claim(step, request, asked)
+        else step.respond(request, why)
+      },
+    })
+  }
+
+  async portion(groupId: string, id: QueueId, ownerEpoch: number, fromPage: number): Promise<Portion | Refused> {
+    const found = await this.#groups.read(shareKind, groupId, ({ queues }) => queues.portion(id, ownerEpoch, fromPage))
+    // The group was deleted during the load, and the next attempt creates it.
+    return isRefused(found) && found.error === 'GROUP_ID_NOT_FOUND' ? refusal('COORDINATOR_LOAD_IN_PROGRESS') : found
+  }
+
+  async write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<Outcomes | Refused> {
+    const outcome = await this.#groups.ask<ShareGroup, Outcomes>(shareKind, {
+      groupId,
+      creates: false,
+      run: ({ queues }, step, request) => queues.change(step, request, round, changes),
+    })
+    return isRefused(outcome) && outcome.error === 'GROUP_ID_NOT_FOUND' ? refusal('FENCED_STATE_EPOCH') : outcome
+  }
+
+  async summaries(groupId: string): Promise<QueueSummaries> {
+    const found = await this.#groups.read(shareKind, groupId, ({ queues }) =>
+      Array.from(queues.states(), ({ state, ...summary }) => summary),
+    )
+    return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', queues: found }
+  }
+
+  /** Only a group without members can be reset. `resetsOf` is called when that is certain. */
+  async reset(
+    groupId: string,
+    creates: boolean,
+    resetsOf: (group: ShareGroup) => readonly Reset[],
+  ): Promise<Fenced | Refused> {
+    const refused = invalidGroupId(groupId) ?? (creates ? await groupConfigsOf(this.#storage).requireLevel() : null)
+    if (refused !== null) return refused
+    return this.#groups.ask<ShareGroup, Fenced>(shareKind, {
+      groupId,
+      creates,
+      run: (group, step, request) => {
+        if (group.hasMembers) step.respond(request, refusal('NON_EMPTY_GROUP', `Group ${groupId} has members.`))
+        else group.queues.reset(step, request, resetsOf(group))
+      },
+    })
+  }
+
+  #partitionRefusal({ topicId, partition }: QueueId): Refused | null {
+    const topic = this.#storage.topicById(topicId)
+    if (topic === undefined) return refusal('UNKNOWN_TOPIC_ID')
+    return topic.partitions[partition] === undefined ? refusal('UNKNOWN_TOPIC_OR_PARTITION') : null
+  }
+}
+
+export function invalidGroupId(groupId: string): Refused | null {
+  if (isInternalGroup(groupId)) return refusal('INVALID_GROUP_ID', `The group ${groupId} belongs to the broker.`)
+  if (groupId !== '' && Buffer.byteLength(groupId) <= groupIdBytesMax) return null
+  return refusal('INVALID_GROUP_ID', `A group id has 1 to ${groupIdBytesMax} bytes.`)
+}

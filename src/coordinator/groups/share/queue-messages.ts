@@ -1,0 +1,86 @@
+/** The internal requests between partition leaders and the coordinator of a share group. Only nodes may send them. */
+import { peerApi, peerTable } from '../../../engine/api/peer-api.ts'
+import {
+  array,
+  bytes,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableString,
+  string,
+  struct,
+  uuid,
+} from '../../../wire/messages/schema.ts'
+
+const queueId = { topicId: uuid, partition: int32 } as const
+
+/** A `nextPage` of -1: the state is complete. */
+const portion = {
+  errorCode: int16,
+  errorMessage: nullableString,
+  ownerEpoch: int64,
+  parts: array(bytes),
+  nextPage: int64,
+} as const
+
+/** A `start` of -1: do not create the queue. */
+export const claimQueueApi = peerApi(
+  'ClaimQueue',
+  message({
+    name: 'ClaimQueueRequest',
+    ...peerTable('claimQueue'),
+    body: { groupId: string, ...queueId, leaderEpoch: int32, start: int64 },
+  }),
+  message({ name: 'ClaimQueueResponse', ...peerTable('claimQueue'), body: portion }),
+)
+
+export const readQueueApi = peerApi(
+  'ReadQueue',
+  message({
+    name: 'ReadQueueRequest',
+    ...peerTable('readQueue'),
+    body: { groupId: string, ...queueId, ownerEpoch: int64, fromPage: int64 },
+  }),
+  message({ name: 'ReadQueueResponse', ...peerTable('readQueue'), body: portion }),
+)
+
+export const writeQueuesApi = peerApi(
+  'WriteQueues',
+  message({
+    name: 'WriteQueuesRequest',
+    ...peerTable('writeQueues'),
+    body: { groupId: string, round: int64, changes: array(struct({ ...queueId, ownerEpoch: int64, change: bytes })) },
+  }),
+  message({
+    name: 'WriteQueuesResponse',
+    ...peerTable('writeQueues'),
+    body: { errorCode: int16, errorCodes: array(int16) },
+  }),
+)
+
+export const summarizeQueuesApi = peerApi(
+  'SummarizeQueues',
+  message({ name: 'SummarizeQueuesRequest', ...peerTable('summarizeQueues'), body: { groupId: string } }),
+  message({
+    name: 'SummarizeQueuesResponse',
+    ...peerTable('summarizeQueues'),
+    body: {
+      errorCode: int16,
+      queues: array(
+        struct({ ...queueId, ownerEpoch: int64, leaderEpoch: int32, start: int64, frontier: int64, unfinished: int64 }),
+      ),
+    },
+  }),
+)
+
+/** From the coordinator to a partition leader. */
+export const fenceQueuesApi = peerApi(
+  'FenceQueues',
+  message({
+    name: 'FenceQueuesRequest',
+    ...peerTable('fenceQueues'),
+    body: { groupId: string, queues: array(struct({ ...queueId, ownerEpoch: int64 })) },
+  }),
+  message({ name: 'FenceQueuesResponse', ...peerTable('fenceQueues'), body: { errorCode: int16 } }),
+)

@@ -1,0 +1,155 @@
+/**
+ * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests otherwise. It also
+ * tells partition leaders when this node, as a coordinator, has fenced their queues.
+ */
+import type { NodeId } from '../../../base/ids.ts'
+import type { Forwarder } from '../../../engine/api/forward.ts'
+import { groupConfigsOf } from '../../../engine/api/group-configs.ts'
+import type { Storage } from '../../../engine/api/storage.ts'
+import { decodeState } from '../../../queues/encoding.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import type { DeleteAnswer } from '../classic/events.ts'
+import type { GroupCoordinator } from '../coordinator.ts'
+import { isRefused, type Refused, refusal } from '../model/membership.ts'
+import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
+import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
+import {
+  type FencedQueue,
+  isTransient,
+  type LoadedQueue,
+  type LoadRequest,
+  type QueueStore,
+  type QueueSummaries,
+  type QueueWrite,
+  type StoredSummary,
+} from './queue-store.ts'
+import type { Portion } from './stored-queues.ts'
+
+export interface RoutedQueueStoreParts {
+  readonly storage: Storage
+  readonly groups: GroupCoordinator
+  /** Null on a standalone node. */
+  readonly forwarder: Forwarder | null
+}
+
+type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
+
+const waitMs = 10_000
+const fenceWaitMs = 1_000
+const unavailable = 'COORDINATOR_NOT_AVAILABLE'
+
+export class RoutedQueueStore implements QueueStore {
+  /** For the groups that this node coordinates. */
+  readonly local: CoordinatedQueues
+  readonly #parts: RoutedQueueStoreParts
+  readonly #listeners = new Set<Listener>()
+
+  constructor(parts: RoutedQueueStoreParts) {
+    this.#parts = parts
+    this.local = new CoordinatedQueues(parts)
+  }
+
+  async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {
+    // A coordinator of an earlier release would not understand the request.
+    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(this.#parts.storage).requireLevel())
+    if (refused !== null) return refused
+    const parts: Buffer[] = []
+    let portion = await this.#claim(groupId, request)
+    while (!isRefused(portion)) {
+      const { ownerEpoch, nextPage } = portion
+      for (const part of portion.parts) parts.push(part)
+      if (nextPage < 0) return { error: 'NONE', ownerEpoch, state: decodeState(parts) }
+      portion = this.#isLocal(groupId)
+        ? await this.local.portion(groupId, request, ownerEpoch, nextPage)
+        : portionOf(await this.#ask(groupId, readQueueApi, { groupId, ...request, ownerEpoch, fromPage: nextPage }))
+    }
+    return portion
+  }
+
+  async write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<readonly KafkaErrorName[]> {
+    if (this.#isLocal(groupId)) {
+      const outcome = await this.local.write(groupId, round, changes)
+      return isRefused(outcome) ? changes.map(() => outcome.error) : outcome.errors
+    }
+    const response = await this.#ask(groupId, writeQueuesApi, { groupId, round, changes })
+    if (response?.errorCode === 0) return response.errorCodes.map(code => kafkaErrorName(code))
+    return changes.map(() => (response === null ? unavailable : kafkaErrorName(response.errorCode)))
+  }
+
+  async summaries(groupId: string): Promise<QueueSummaries> {
+    const { storage } = this.#parts
+    if (invalidGroupId(groupId) !== null) return { error: 'INVALID_GROUP_ID', queues: [] }
+    if (!groupConfigsOf(storage).hasLevel) {
+      if (!(await storage.catchUp())) return { error: unavailable, queues: [] }
+      if (!groupConfigsOf(storage).hasLevel) return { error: 'GROUP_ID_NOT_FOUND', queues: [] }
+    }
+    if (this.#isLocal(groupId)) return this.local.summaries(groupId)
+    const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
+    if (response === null) return { error: unavailable, queues: [] }
+    return { error: kafkaErrorName(response.errorCode), queues: response.queues as readonly StoredSummary[] }
+  }
+
+  onFenced(listener: Listener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Deletes a group of any kind that this node coordinates, and tells the leaders of its queues. */
+  async deleteGroup(groupId: string): Promise<DeleteAnswer> {
+    const [{ queues }, outcome] = await Promise.all([
+      this.local.summaries(groupId),
+      this.#parts.groups.deleteGroup(groupId),
+    ])
+    const fenced = queues.map(queue => ({ ...queue, ownerEpoch: queue.ownerEpoch + 1 }))
+    if (outcome.error === 'NONE') await this.tellLeaders(groupId, fenced)
+    return outcome
+  }
+
+  /** Resolves when the leaders have dropped the queues, or have not responded in time. */
+  async tellLeaders(groupId: string, queues: readonly FencedQueue[]): Promise<void> {
+    const { storage, forwarder } = this.#parts
+    const leaderOf = ({ topicId, partition }: FencedQueue) =>
+      storage.topicById(topicId)?.partitions[partition]?.leader ?? (-1 as NodeId)
+    const told = Array.from(Map.groupBy(queues, leaderOf), async ([leader, led]) => {
+      if (leader === storage.nodeId) this.fenced(groupId, led)
+      else if (leader >= 0) await forwarder?.askNode(leader, fenceQueuesApi, { groupId, queues: led }, fenceWaitMs)
+    })
+    await Promise.all(told)
+  }
+
+  /** A coordinator has fenced queues of partitions that this node leads. */
+  fenced(groupId: string, queues: readonly FencedQueue[]): void {
+    for (const listener of [...this.#listeners]) listener(groupId, queues)
+  }
+
+  async #claim(groupId: string, request: LoadRequest): Promise<Portion | Refused> {
+    if (this.#isLocal(groupId)) return this.local.claim(groupId, request)
+    return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, start: request.start ?? -1 }))
+  }
+
+  /** Otherwise the request is forwarded, even to this node: the forwarder waits while the coordinator moves. */
+  #isLocal(groupId: string): boolean {
+    const { forwarder, groups, storage } = this.#parts
+    return forwarder === null || (groups.coordinatorOf(groupId) === storage.nodeId && storage.isLeased)
+  }
+
+  async #ask<A extends Api>(groupId: string, api: A, body: Draft<A['request']>): Promise<Body<A['response']> | null> {
+    const { forwarder, groups, storage } = this.#parts
+    if (forwarder === null) return null
+    return forwarder.ask({
+      api,
+      body: () => body,
+      // Without an offsets topic, this node creates it.
+      leader: () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId),
+      hasMoved: response => isTransient(kafkaErrorName((response as { errorCode: number }).errorCode)),
+      waitMs,
+    })
+  }
+}
+
+function portionOf(response: Body<(typeof claimQueueApi)['response']> | null): Portion | Refused {
+  if (response === null) return refusal(unavailable)
+  return response.errorCode === 0 ? response : refusal(kafkaErrorName(response.errorCode), response.errorMessage)
+}

@@ -1,0 +1,374 @@
+/**
+ * The queues of one share group at its coordinator: their durable state, and who may change it. Memory holds only what is durable, so
+ * it changes in `apply` alone.
+ *
+ * A write that failed may be in the log all the same, where the next coordinator would find it. The next write of that queue therefore
+ * begins with a snapshot, which makes the log agree with memory again.
+ */
+import { TidelogError } from '../../../base/errors.ts'
+import type { Offset, TopicId } from '../../../base/ids.ts'
+import { decodeChange, decodeState, encodeHead, encodePage, encodeState } from '../../../queues/encoding.ts'
+import { QueueState } from '../../../queues/state.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
+import {
+  assemble,
+  decodePiece,
+  type Entry,
+  encodeEntry,
+  joinParts,
+  type Piece,
+  type QueueRecord,
+  queueKey,
+  queueOfKey,
+  queueRecordType,
+  splitParts,
+} from './queue-records.ts'
+import type { FencedQueue, LoadRequest, QueueId, QueueWrite, StoredSummary } from './queue-store.ts'
+
+export interface StoredQueuesParts {
+  /** Above every owner epoch that was ever durable in the group's partition of the log. */
+  readonly nextEpoch: () => number
+  readonly pieceBytesMax: () => number
+  readonly hasTopic: (topicId: TopicId) => boolean
+}
+
+/** Some of a state: its head, unless it continues an earlier portion, and pages. */
+export interface Portion {
+  readonly ownerEpoch: number
+  readonly parts: readonly Buffer[]
+  /** The number of the first page that is left; -1 if there is none. */
+  readonly nextPage: number
+}
+
+/** A start of null deletes the queue. */
+export interface Reset extends QueueId {
+  readonly start: Offset | null
+}
+
+export interface Outcomes {
+  readonly errors: readonly KafkaErrorName[]
+}
+
+export interface Fenced {
+  readonly fenced: readonly FencedQueue[]
+}
+
+interface Durable {
+  readonly state: QueueState
+  readonly ownerEpoch: number
+  readonly leaderEpoch: number
+  round: number
+}
+
+interface Slot extends QueueId {
+  readonly key: Buffer
+  /** Null while the queue's first snapshot is not known to be durable. */
+  durable: Durable | null
+  /** Of an entry that is not whole yet. */
+  readonly pieces: Piece[]
+  isChanging: boolean
+  /** A load, a reset or a deletion is being written. */
+  isFencing: boolean
+  /** The log may differ from memory. A number: only by that round of the owner, so repeating the round needs no snapshot. */
+  doubt: boolean | number
+  /** During a load: the state is from before a restore, which left the partition ending here. */
+  restoredEnd: Offset | null
+}
+
+const portionBytes = 1 << 20
+const noBytes = Buffer.alloc(0)
+/** Kafka's clients retry this without looking for another coordinator. */
+const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
+
+export class StoredQueues {
+  readonly #groupId: string
+  readonly #parts: StoredQueuesParts
+  readonly #slots = new Map<string, Slot>()
+  readonly #waiting = new Set<Pending<unknown>>()
+  #writes = 0
+
+  constructor(groupId: string, parts: StoredQueuesParts) {
+    this.#groupId = groupId
+    this.#parts = parts
+  }
+
+  get exists(): boolean {
+    return this.#slots.size > 0
+  }
+
+  get isWriting(): boolean {
+    return this.#writes > 0
+  }
+
+  /** Makes the caller the owner, and responds with the beginning of the state. */
+  claim(step: Step, request: Pending<Portion>, asked: LoadRequest): void {
+    const known = this.#slots.get(nameOf(asked))
+    const refused = claimRefusal(known, asked)
+    if (refused !== null) {
+      step.respond(request, refused)
+      return
+    }
+    const slot = known ?? this.#add(asked)
+    const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
+    const isSnapshot = slot.durable === null || slot.doubt !== false
+    const records = isSnapshot
+      ? this.#snapshot(slot, { ...owner, state: slot.durable?.state ?? new QueueState(asked.start ?? 0) })
+      : this.#records(slot, { ...owner, type: 'owner', start: 0, payload: noBytes })
+    slot.isFencing = true
+    this.#write(step, request, records, error => {
+      slot.isFencing = false
+      if (error !== 'NONE') slot.doubt = true
+      else if (isSnapshot) slot.doubt = false
+      if (error !== 'NONE') return refusal(error)
+      // A change of the former owner was ahead in the log and failed. The next attempt writes a snapshot.
+      if (slot.doubt !== false) return refusal(busy)
+      return this.portion(slot, owner.ownerEpoch, null)
+    })
+  }
+
+  /** From the head on, or from a page. The state stays the same until its owner writes. */
+  portion(id: QueueId, ownerEpoch: number, fromPage: number | null): Portion | Refused {
+    const durable = this.#slots.get(nameOf(id))?.durable
+    if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
+    const parts = fromPage === null ? [encodeHead(durable.state)] : []
+    let bytes = 0
+    for (const page of durable.state.pageNumbers()) {
+      if (page < (fromPage ?? 0)) continue
+      if (bytes >= portionBytes) return { ownerEpoch, parts, nextPage: page }
+      const part = encodePage(durable.state, page)
+      parts.push(part)
+      bytes += part.length
+    }
+    return { ownerEpoch, parts, nextPage: -1 }
+  }
+
+  /** Stores one round in one write. */
+  change(step: Step, request: Pending<Outcomes>, round: number, writes: readonly QueueWrite[]): void {
+    const records: KindRecord[] = []
+    const written: { readonly slot: Slot; readonly at: number }[] = []
+    const errors = writes.map((write, at): KafkaErrorName => {
+      const { ownerEpoch, change } = write
+      const slot = this.#slots.get(nameOf(write))
+      if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'FENCED_STATE_EPOCH'
+      if (round <= slot.durable.round) return 'NONE'
+      if (slot.isChanging || slot.isFencing) return busy
+      if (decoded(() => decodeChange(change)) === null) return 'INVALID_REQUEST'
+      if (slot.doubt !== false && slot.doubt !== round) append(records, this.#snapshot(slot, slot.durable))
+      append(records, this.#records(slot, { type: 'change', ownerEpoch, round, ...notStored, payload: change }))
+      slot.isChanging = true
+      written.push({ slot, at })
+      return 'NONE'
+    })
+    this.#write(step, request, records, error => {
+      for (const { slot, at } of written) {
+        slot.isChanging = false
+        errors[at] = error
+        if (error === 'NONE') slot.doubt = false
+        else slot.doubt = slot.doubt === false || slot.doubt === round ? round : true
+      }
+      return { errors }
+    })
+  }
+
+  /** Replaces or deletes queues, and fences their owners. */
+  reset(step: Step, request: Pending<Fenced>, resets: readonly Reset[]): void {
+    if (resets.some(reset => this.#slots.get(nameOf(reset))?.isFencing)) {
+      step.respond(request, refusal(busy))
+      return
+    }
+    const records: KindRecord[] = []
+    const affected = new Map<Slot, FencedQueue>()
+    for (const reset of new Map(resets.map(each => [nameOf(each), each])).values()) {
+      const { topicId, partition, start } = reset
+      const slot = this.#slots.get(nameOf(reset)) ?? (start === null ? null : this.#add(reset))
+      if (slot === null) continue
+      const ownerEpoch = this.#nextEpoch(slot)
+      // The leader epoch stays, so that a former leader cannot load the queue after the reset.
+      const owner = { ownerEpoch, leaderEpoch: slot.durable?.leaderEpoch ?? -1, round: 0 }
+      if (start === null) records.push(this.#record(slot, null))
+      else append(records, this.#snapshot(slot, { ...owner, state: new QueueState(start) }))
+      slot.isFencing = true
+      affected.set(slot, { topicId, partition, ownerEpoch })
+    }
+    this.#write(step, request, records, error => {
+      for (const slot of affected.keys()) {
+        slot.isFencing = false
+        slot.doubt = error !== 'NONE'
+      }
+      return error === 'NONE' ? { fenced: [...affected.values()] } : refusal(error)
+    })
+  }
+
+  /** Including queues whose creation failed, which the log may have. */
+  ids(): Iterable<QueueId> {
+    return this.#slots.values()
+  }
+
+  /** The queues of topics that exist. The states must not be changed or kept. */
+  *states(): Generator<StoredSummary & { readonly state: QueueState }> {
+    for (const { topicId, partition, durable } of this.#slots.values()) {
+      if (durable === null || !this.#parts.hasTopic(topicId)) continue
+      const { state, ownerEpoch, leaderEpoch } = durable
+      const offsets = { start: state.startOffset as Offset, frontier: state.frontier as Offset }
+      yield { topicId, partition, ownerEpoch, leaderEpoch, ...offsets, unfinished: state.unfinishedCount, state }
+    }
+  }
+
+  /** Skips what it cannot decode. Records then come again; none is lost. */
+  apply({ key, value, restoredEnd }: QueueRecord): void {
+    const id = queueOfKey(key)
+    if (id === null) return
+    if (value === null) {
+      this.#slots.delete(nameOf(id))
+      return
+    }
+    const piece = decodePiece(value)
+    // After a rewrite, the log may begin with entries that the queue's snapshot includes.
+    const slot = this.#slots.get(nameOf(id)) ?? (piece?.type === 'snapshot' ? this.#add(id) : null)
+    if (piece === null || slot === null) return
+    if (piece.type === 'snapshot' && slot.durable === null) {
+      // If a piece was lost, the queue goes on from its lowest unfinished offset.
+      const { ownerEpoch, leaderEpoch, round, start } = piece
+      slot.durable = { state: new QueueState(start), ownerEpoch, leaderEpoch, round }
+      slot.restoredEnd = restoredEnd ?? null
+    }
+    const entry = assemble(slot.pieces, piece)
+    if (entry !== null && applyEntry(slot, entry)) slot.restoredEnd = restoredEnd ?? null
+  }
+
+  loaded(step: Step): void {
+    for (const slot of this.#slots.values()) {
+      slot.pieces.length = 0
+      // The cut must be in the log before any change: a second restore would hide where the first one ended.
+      if (slot.restoredEnd !== null && slot.durable?.state.cutBack(slot.restoredEnd)) slot.doubt = true
+      slot.restoredEnd = null
+    }
+    this.dropDeletedTopics(step)
+  }
+
+  /** If the write fails, the next coordinator drops them again. */
+  dropDeletedTopics(step: Step): void {
+    const gone = [...this.#slots.values()].filter(({ topicId }) => !this.#parts.hasTopic(topicId))
+    if (gone.length === 0) return
+    for (const slot of gone) this.#slots.delete(nameOf(slot))
+    const tombstones = gone.map(slot => this.#record(slot, null))
+    step.write(tombstones, () => {})
+  }
+
+  records(): KindRecord[] {
+    return [...this.#slots.values()].flatMap(slot => (slot.durable === null ? [] : this.#snapshot(slot, slot.durable)))
+  }
+
+  /** The caller writes them. If that fails, the queues remain, and the log may have some of the tombstones. */
+  tombstones(): KindRecord[] {
+    for (const slot of this.#slots.values()) slot.doubt = true
+    return Array.from(this.#slots.values(), slot => this.#record(slot, null))
+  }
+
+  close(step: Step, error: KafkaErrorName): void {
+    for (const request of this.#waiting) step.respond(request, refusal(error))
+    this.#waiting.clear()
+  }
+
+  #write<R>(
+    step: Step,
+    request: Pending<R>,
+    records: readonly KindRecord[],
+    outcome: (error: KafkaErrorName) => R | Refused,
+  ): void {
+    if (records.length === 0) {
+      step.respond(request, outcome('NONE'))
+      return
+    }
+    this.#writes++
+    this.#waiting.add(request)
+    step.write(records, (later, error) => {
+      this.#writes--
+      this.#waiting.delete(request)
+      later.respond(request, outcome(error))
+    })
+  }
+
+  #nextEpoch({ durable }: Slot): number {
+    return Math.max(this.#parts.nextEpoch(), (durable?.ownerEpoch ?? 0) + 1)
+  }
+
+  #add(id: QueueId): Slot {
+    const slot: Slot = {
+      topicId: id.topicId,
+      partition: id.partition,
+      key: queueKey(this.#groupId, id),
+      durable: null,
+      pieces: [],
+      isChanging: false,
+      isFencing: false,
+      doubt: false,
+      restoredEnd: null,
+    }
+    this.#slots.set(nameOf(id), slot)
+    return slot
+  }
+
+  #snapshot(slot: Slot, { state, ...owner }: Durable): KindRecord[] {
+    const payload = joinParts(encodeState(state))
+    return this.#records(slot, { type: 'snapshot', ...owner, start: state.startOffset, payload })
+  }
+
+  #records(slot: Slot, entry: Entry): KindRecord[] {
+    return encodeEntry(entry, this.#parts.pieceBytesMax()).map(value => this.#record(slot, value))
+  }
+
+  #record({ key }: Slot, value: Buffer | null): KindRecord {
+    return { of: 'kind', groupId: this.#groupId, type: queueRecordType, key, value }
+  }
+}
+
+const notStored = { leaderEpoch: -1, start: 0 }
+
+function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
+  // A snapshot would leave out the change that is being written.
+  if (slot !== undefined && (slot.isFencing || (slot.isChanging && slot.doubt !== false))) return refusal(busy)
+  const durable = slot?.durable ?? null
+  if (durable === null) return start === null ? refusal('OFFSET_NOT_AVAILABLE') : null
+  return leaderEpoch < durable.leaderEpoch ? refusal('FENCED_LEADER_EPOCH') : null
+}
+
+/** False if the entry does not belong to the queue as it is. */
+function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
+  const { durable } = slot
+  if (type === 'snapshot') {
+    const state = decoded(() => decodeState(splitParts(payload)))
+    if (state !== null) slot.durable = { state, ownerEpoch, leaderEpoch, round }
+    return state !== null
+  }
+  if (durable === null) return false
+  if (type === 'owner') {
+    slot.durable = { state: durable.state, ownerEpoch, leaderEpoch, round }
+    return true
+  }
+  if (ownerEpoch !== durable.ownerEpoch || round <= durable.round) return false
+  if (decoded(() => durable.state.apply(decodeChange(payload))) === null) return false
+  durable.round = round
+  return true
+}
+
+/** Null if the bytes are corrupt or of an unknown version. */
+function decoded<T>(decode: () => T): T | null {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof TidelogError) return null
+    throw error
+  }
+}
+
+/** A snapshot can have more pieces than a call can have arguments. */
+function append(records: KindRecord[], more: readonly KindRecord[]): void {
+  for (const record of more) records.push(record)
+}
+
+function nameOf({ topicId, partition }: QueueId): string {
+  return `${topicId}-${partition}`
+}
