@@ -24,7 +24,7 @@ interface Entry {
 }
 
 export class KeyOrder {
-  /** Unfinished offsets whose key is not known yet. */
+  /** Offsets that are not durably finished, and whose key is not known yet. */
   readonly unread = new OffsetSet()
   /** The offsets in all lists. */
   readonly listed = new OffsetSet()

@@ -468,13 +468,13 @@ export class Queue {
     }
     const keys = this.#keys
     if (keys === null) return
-    for (const { from, to } of finished)
-      for (const listed of keys.listed.ranges(from, to)) {
-        keys.ended.add(listed.from, listed.to)
-        // `retry` may have made an offset unfinished again while its end was being written.
-        for (const again of this.#state.unfinished.ranges(listed.from, listed.to))
-          keys.ended.delete(again.from, again.to)
+    for (const range of finished) {
+      // `retry` may have made an offset unfinished again while its end was being written.
+      for (const { from, to } of uncovered(range, [...this.#state.unfinished.ranges(range.from, range.to)])) {
+        keys.unread.delete(from, to)
+        for (const listed of keys.listed.ranges(from, to)) keys.ended.add(listed.from, listed.to)
       }
+    }
     this.#freeKeys()
   }
 
@@ -534,12 +534,11 @@ export class Queue {
     this.#unwritten.note(from, to)
   }
 
-  /** The offsets keep their place in their key's list until this is durable. */
+  /** The offsets hold their keys until this is durable, so a key that is unknown still has to be read. */
   #finish({ from, to }: Range, total?: 'dead' | 'expired'): void {
     this.#state.finish(from, to)
     this.#ready.delete(from, to)
     this.#letters.delete(from, to)
-    this.#keys?.unread.delete(from, to)
     this.#unwritten.note(from, to)
     if (total !== undefined) this.#count(total, to - from)
   }

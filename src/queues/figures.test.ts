@@ -1,0 +1,78 @@
+/** The sizes that docs/internals/queues.md promises, and the bounds on the work of one step. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { Prng } from '../base/prng.ts'
+import { encodeState } from './encoding.ts'
+import { QueueState } from './state.ts'
+import { Harness } from './testing/harness.ts'
+
+const million = 1_000_000
+const storedBytes = (state: QueueState) => encodeState(state).reduce((sum, part) => sum + part.length, 0)
+
+describe('the figures of a queue', () => {
+  it('writes one change of at most 30 bytes for 500 accepted records', () => {
+    const h = new Harness()
+    const start = 10 ** 12
+    h.queue.beginAt(start)
+    h.write()
+    for (let from = start; from < start + 50_000; from += 500) {
+      h.read(from, from + 500)
+      assert.equal(h.take(500)?.acquired.length, 1)
+      assert.ok(h.queue.memoryBytes < 1500, 'a take has no object for each record')
+      h.acknowledge('accept', from, from + 500)
+      const sizes = h.write()
+      assert.ok(sizes.length === 1 && Math.max(...sizes) <= 30, `${sizes}`)
+    }
+    assert.equal(h.queue.memoryBytes, 0)
+  })
+
+  it('stores a million unfinished records in a row in 1 KB, and every second of two million in 260 KB', () => {
+    const state = new QueueState(2 * million)
+    state.unfinished.add(0, million)
+    assert.ok(storedBytes(state) <= 1024, `${storedBytes(state)}`)
+    state.finish(0, million)
+    for (let offset = 0; offset < 2 * million; offset += 2) state.unfinished.add(offset, offset + 1)
+    assert.ok(storedBytes(state) <= 260_000 && state.memoryBytes <= 300_000)
+  })
+
+  it('keeps a million scattered due times in 13 MB, and reads no record while they wait', () => {
+    const h = new Harness({ delays: true })
+    const prng = new Prng(1)
+    const firstMs = h.clock.wallMs + 1000
+    for (let from = 0; from < million; from += 1000)
+      h.read(from, from + 1000, () => ({ dueMs: firstMs + prng.between(0, 86_400_000) }))
+    assert.ok(h.queue.memoryBytes <= 13 * million, `${h.queue.memoryBytes}`)
+    // A leader that fails midway has stored the times of all records below the stored frontier.
+    assert.ok(Math.max(...h.write(20)) <= 60_000)
+    const { frontier } = h.stored
+    assert.ok(frontier > 0 && frontier < million && h.queue.durableVersion < h.queue.version)
+    h.reload()
+    h.pass(0)
+    assert.deepEqual([h.queue.nextRead(), h.queue.summary(0).delayed], [frontier, frontier])
+  })
+
+  it('releases a million records that are due in the same millisecond in bounded steps', () => {
+    const h = new Harness({ delays: true })
+    h.queue.read({ from: 0, to: million, found: [{ from: 0, to: million, dueMs: h.clock.wallMs + 5 }], opened: true })
+    h.clock.advance(5)
+    h.queue.tick()
+    assert.equal(h.queue.summary(million).ready, 32_768)
+    h.pass(0)
+    assert.equal(h.queue.summary(million).ready, million)
+    assert.ok(h.queue.memoryBytes < 100_000)
+  })
+
+  it('ends a million locks in bounded steps and bounded memory', () => {
+    const h = new Harness({ locksMax: million, backoffMs: 1000 })
+    h.read(0, million)
+    h.take(million)
+    h.clock.advance(30_000)
+    h.queue.tick()
+    assert.ok(h.queue.summary(million).delayed <= 33_000)
+    h.pass(0)
+    assert.equal(h.queue.summary(million).delayed, million)
+    assert.ok(h.queue.memoryBytes <= 13 * million)
+    assert.ok(h.write().length >= 20)
+    assert.equal(h.stored.summary(million, h.clock.wallMs).delayed, million)
+  })
+})

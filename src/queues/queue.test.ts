@@ -1,0 +1,187 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { Prng } from '../base/prng.ts'
+import { blockedMax, keyHash } from './key-order.ts'
+import { backoffMs } from './retries.ts'
+import { defaults, Harness } from './testing/harness.ts'
+import type { Acknowledgement, Taken } from './types.ts'
+
+const rangesOf = (taken: Taken | null) => taken?.acquired.map(({ from, to }) => [from, to]) ?? []
+
+describe('taking from a queue', () => {
+  const batches = [0, 10, 20].map(from => ({ from, to: from + 10 }))
+
+  it('takes whole batches or an exact count, within the lock limit, and writes nothing', () => {
+    const h = new Harness({ locksMax: 25 })
+    h.read(0, 30)
+    assert.deepEqual(rangesOf(h.take(3, { batches })), [[0, 3]])
+    assert.deepEqual(rangesOf(h.take(8, { batches, wholeBatches: true })), [[3, 20]])
+    assert.deepEqual(rangesOf(h.take(8, { batches, wholeBatches: true })), [[20, 25]])
+    assert.equal(h.queue.nextRead(), null)
+    assert.equal(h.queue.hasChange, false)
+  })
+
+  it('lets all of 10,000 records pass a held one', () => {
+    const h = new Harness()
+    h.read(0, 10_001)
+    h.take(1, { member: 'slow' })
+    for (let from = 1; from <= 10_000; from += 500) {
+      assert.deepEqual(rangesOf(h.take(500)), [[from, from + 500]])
+      h.acknowledge('accept', from, from + 500)
+    }
+    const { lag, locked, startOffset, oldestOffset } = h.queue.summary(10_001)
+    assert.deepEqual([lag, locked, startOffset, oldestOffset], [1, 1, 0, 0])
+  })
+
+  it('gives fewer records from half the delivery limit on, and the last attempt alone', () => {
+    const h = new Harness({ deliveryLimit: 6 })
+    h.read(0, 100)
+    const counts = Array.from({ length: 6 }, () => {
+      const count = h.take(100)?.count ?? 0
+      h.acknowledge('release', 0, count)
+      return count
+    })
+    assert.deepEqual(counts, [100, 100, 100, 50, 25, 1])
+    assert.equal(h.queue.summary(100).dead, 1)
+  })
+
+  it('does not count a take that is undone, and leaves later takes alone', () => {
+    const h = new Harness()
+    h.read(0, 4)
+    const taken = h.take(4) as Taken
+    h.acknowledge('release', 1)
+    h.take(1)
+    h.queue.undoTake(taken)
+    assert.deepEqual(h.take(4)?.acquired, [
+      { from: 0, to: 1, deliveryCount: 1 },
+      { from: 2, to: 4, deliveryCount: 1 },
+    ])
+  })
+
+  it('gives nothing until its start is durable', () => {
+    const h = new Harness()
+    h.queue.beginAt(2 ** 50)
+    assert.equal(h.queue.nextRead(), null)
+    h.write()
+    assert.deepEqual([h.queue.nextRead(), h.reload().nextRead()], [2 ** 50, 2 ** 50])
+  })
+
+  it('stands still when memory is full, while acknowledgements and retries go on', () => {
+    const h = new Harness()
+    h.read(0, 2)
+    h.take(2)
+    h.queue.setMemoryFull(true)
+    h.read(2, 10)
+    assert.equal(h.queue.nextRead(), null)
+    assert.deepEqual([h.acknowledge('accept', 0), h.acknowledge('release', 1)], ['ok', 'ok'])
+    assert.deepEqual(rangesOf(h.take(10)), [[1, 2]])
+  })
+
+  it('moves the frontier by a bounded amount for a batch that claims two billion offsets', () => {
+    const h = new Harness()
+    h.read(0, 2 ** 31)
+    assert.equal(h.queue.scanFrom(), 2 ** 20)
+  })
+})
+
+describe('acknowledging', () => {
+  it('changes nothing when any part is refused', () => {
+    const h = new Harness()
+    h.read(0, 10)
+    h.take(5)
+    const first: Acknowledgement = { from: 0, to: 2, type: 'accept' }
+    const refused: [Partial<Acknowledgement>, string][] = [
+      [{ from: 1, to: 3 }, 'invalid'],
+      [{ from: 4, to: 3 }, 'invalid'],
+      [{ to: 3.5 }, 'invalid'],
+      [{ type: 'keep' as never }, 'invalid'],
+      [{ delayMs: Number.NaN }, 'invalid'],
+      [{ to: 6 }, 'notLocked'],
+      [{ to: 2 ** 53 }, 'notLocked'],
+    ]
+    for (const [part, outcome] of refused)
+      assert.deepEqual(h.queue.acknowledge({ member: 'a' }, [first, { ...first, from: 2, to: 3, ...part }]), {
+        outcome,
+      })
+    assert.deepEqual([h.queue.summary(10).locked, h.queue.hasChange], [5, false])
+  })
+
+  it('frees the locks of a member without backoff', () => {
+    const h = new Harness({ backoffMs: 1000 })
+    h.read(0, 3)
+    h.take(3)
+    h.queue.releaseMember('a')
+    assert.deepEqual(h.take(3)?.acquired, [{ from: 0, to: 3, deliveryCount: 2 }])
+  })
+
+  it('doubles the backoff up to its maximum, with jitter', () => {
+    const prng = new Prng(1)
+    const config = { ...defaults, backoffMs: 1000, backoffMsMax: 6000 }
+    for (const [count, lowest] of [
+      [1, 1000],
+      [2, 2000],
+      [3, 4000],
+      [4, 5000],
+      [1000, 5000],
+    ] as const) {
+      const waits = Array.from({ length: 50 }, () => backoffMs(count, config, prng))
+      assert.ok(waits.every(waitMs => waitMs >= lowest && waitMs <= lowest * 1.2) && new Set(waits).size > 25)
+    }
+  })
+})
+
+describe('time in a queue', () => {
+  it('ends locks by the monotonic clock and delays by the wall clock', () => {
+    const h = new Harness({ delays: true, lockMs: 500 })
+    h.read(0, 2, offset => ({ dueMs: h.clock.wallMs + offset * 60_000 }))
+    assert.deepEqual(rangesOf(h.take(2)), [[0, 1]])
+    assert.equal(h.queue.nextTickInMs(), 500)
+    h.clock.wallMs += 60_000
+    h.pass(0)
+    assert.deepEqual(rangesOf(h.take(2)), [[1, 2]])
+    h.clock.wallMs -= 3_600_000
+    h.pass(500)
+    assert.deepEqual(rangesOf(h.take(2)), [[0, 2]])
+  })
+
+  it('delivers no delayed record while the clock cannot be trusted', () => {
+    const h = new Harness({ delays: true })
+    h.clock.trusted = 'none'
+    h.read(0, 2, offset => ({ dueMs: offset * (h.clock.wallMs - 1) }))
+    h.pass(1)
+    assert.deepEqual(rangesOf(h.take(2)), [[0, 1]])
+    h.clock.trusted = 'full'
+    h.pass(0)
+    assert.deepEqual(rangesOf(h.take(2)), [[1, 2]])
+  })
+
+  it('counts what retention deletes as expired, but keeps locks and pending letters', () => {
+    const h = new Harness({ deadLetters: true })
+    h.read(0, 10)
+    h.take(3)
+    h.acknowledge('reject', 0)
+    h.write()
+    assert.equal(h.stored.summary(30, 0, 20).expired, 19)
+    h.queue.expireBelow(20)
+    assert.deepEqual([h.acknowledge('accept', 1), h.acknowledge('release', 2)], ['ok', 'ok'])
+    h.write()
+    assert.deepEqual(h.reload().deadLetters(5), [{ offset: 0, deliveryCount: 1, cause: 'rejected' }])
+    h.queue.expireBelow(20)
+    assert.deepEqual(h.queue.summary(30), h.stored.summary(30, 0, 20))
+    assert.deepEqual([h.queue.summary(30).expired, h.queue.summary(30).lag], [18, 11])
+  })
+})
+
+describe('order per key', () => {
+  it('reads no further while 100,000 records wait', () => {
+    const h = new Harness({ order: 'key' })
+    const key = keyHash(Buffer.from('ada'))
+    h.read(0, blockedMax + 10, () => ({ key }))
+    assert.deepEqual(rangesOf(h.take(10)), [[0, 1]])
+    assert.deepEqual([h.queue.summary(0).blocked, h.queue.nextRead()], [blockedMax, null])
+    h.acknowledge('accept', 0)
+    assert.equal(h.take(10), null)
+    h.write()
+    assert.deepEqual([rangesOf(h.take(10)), h.queue.scanFrom()], [[[1, 2]], blockedMax + 1])
+  })
+})

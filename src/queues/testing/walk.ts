@@ -1,0 +1,417 @@
+/**
+ * A seeded random walk of one queue beside a model that keeps one plain object for each offset.
+ * Producers, consumers, retention, compaction, operators, failed writes and changes of leader take turns.
+ */
+import assert from 'node:assert/strict'
+import { Prng } from '../../base/prng.ts'
+import { mergeChanges } from '../change.ts'
+import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
+import { pageSize } from '../offset-set.ts'
+import { Queue } from '../queue.ts'
+import { QueueState } from '../state.ts'
+import type { Acknowledgement, Change, Found, Holder, QueueConfig, Range, Read } from '../types.ts'
+import { TestClock } from './harness.ts'
+
+interface Entry {
+  readonly offset: number
+  readonly key: number | null
+  readonly headerDueMs: number
+  /** False for a marker, and after compaction. */
+  exists: boolean
+  status: 'open' | 'letterPending' | 'finished'
+  /** The queue has confirmed that the record's end is durable. */
+  isDurablyFinished: boolean
+  /** The record has ended by a consumer's or the driver's doing, since the last durable retry. */
+  hasEnded: boolean
+  wasRetried: boolean
+  lock: { member: string; lockId: number; endMs: number } | null
+  failures: number
+  notBeforeMs: number
+}
+
+const members = ['a', 'b', 'c']
+const lockMs = 100
+
+export function walk(seed: number, steps: number, QueueClass = Queue): ReadonlySet<string> {
+  const run = new Walk(seed, QueueClass)
+  try {
+    for (let step = 0; step < steps; step++) run.step()
+    run.drain()
+  } catch (cause) {
+    throw new Error(`seed ${seed}: ${(cause as Error).message}`, { cause })
+  }
+  return run.seen
+}
+
+class Walk {
+  /** The noteworthy things that happened. */
+  readonly seen = new Set<string>()
+  readonly #prng: Prng
+  readonly #QueueClass: typeof Queue
+  readonly #clock = new TestClock()
+  readonly #start: number
+  readonly #entries: Entry[] = []
+  readonly #batches: Range[] = []
+  readonly #stored: QueueState
+  /** Locks from before order per key was turned on. */
+  readonly #unordered = new WeakSet<object>()
+  #logStart: number
+  #config: QueueConfig
+  #queue: Queue
+  #inFlight: Change | null = null
+  /** All changes that were applied, merged. */
+  #merged: Change
+  #staleRead: Read | null = null
+  #onDurable: { version: number; run: () => void }[] = []
+
+  constructor(seed: number, QueueClass: typeof Queue) {
+    const prng = new Prng(seed)
+    this.#prng = prng
+    this.#QueueClass = QueueClass
+    this.#start = prng.pick([0, pageSize - 20, 2 ** 50 - 30])
+    this.#logStart = this.#start
+    this.#stored = new QueueState(this.#start)
+    this.#merged = { frontier: this.#start, finished: [], assigned: [], totals: this.#stored.totals }
+    this.#config = this.#drawConfig(prng.chance(0.6))
+    this.#queue = this.#load()
+  }
+
+  #drawConfig(delays: boolean): QueueConfig {
+    const prng = this.#prng
+    return {
+      deliveryLimit: prng.between(1, 7),
+      lockMs,
+      locksMax: prng.pick([3, 10, 2000]),
+      backoffMs: prng.pick([0, 20]),
+      backoffMsMax: 120,
+      order: prng.pick(['none', 'key']),
+      delays,
+      deadLetters: prng.chance(0.6),
+    }
+  }
+
+  #load(): Queue {
+    const state = decodeState(encodeState(this.#stored))
+    const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork())
+    queue.expireBelow(this.#logStart)
+    return queue
+  }
+
+  step(): void {
+    const draw = this.#prng.between(0, 200)
+    if (draw < 14) this.#produce()
+    else if (draw < 65) this.#take()
+    else if (draw < 115) this.#acknowledge()
+    else if (draw < 160) this.#write()
+    else if (draw < 174) this.#pass(this.#prng.between(0, 60))
+    else if (draw < 181) this.#writeLetters()
+    else if (draw < 184) this.#leave(this.#prng.pick(members))
+    else if (draw < 188) this.#crash()
+    else if (draw < 191) this.#retry()
+    else if (draw < 193) this.#compact()
+    else if (draw < 194) this.#retain()
+    else if (draw < 196) this.#configure(this.#drawConfig(this.#config.delays))
+    else if (draw < 197) this.#queue.setMemoryFull(this.#prng.chance(0.3))
+    else if (this.#staleRead !== null) this.#queue.read(this.#staleRead)
+    this.#checkSummary()
+  }
+
+  /** With working consumers and no faults, every record ends. */
+  drain(): void {
+    this.#queue.setMemoryFull(false)
+    for (let round = 0; this.#queue.summary(this.#end).lag > 0 || this.#queue.hasChange || this.#inFlight; round++) {
+      assert.ok(round < 2000, 'the queue does not drain')
+      this.#pass(lockMs / 4)
+      this.#take()
+      for (const { offset, lock } of this.#entries)
+        if (lock !== null) this.#apply(lock, [{ from: offset, to: offset + 1, type: 'accept' }])
+      this.#writeLetters()
+      this.#write()
+      this.#write()
+    }
+    assert.equal(this.#stored.summary(this.#end, 0).lag, 0)
+    const merged = new QueueState(this.#start)
+    merged.apply(this.#merged)
+    assert.deepEqual(encodeState(merged), encodeState(this.#stored))
+  }
+
+  get #end(): number {
+    return this.#start + this.#entries.length
+  }
+
+  #entriesOf({ from, to }: Range): Entry[] {
+    return this.#entries.slice(from - this.#start, to - this.#start)
+  }
+
+  #isReadable(entry: Entry): boolean {
+    return entry.exists && entry.offset >= this.#logStart
+  }
+
+  #isFinishedInStore({ offset }: Entry): boolean {
+    return offset < this.#stored.frontier && !this.#stored.unfinished.has(offset)
+  }
+
+  #produce(): void {
+    const prng = this.#prng
+    const from = this.#end
+    const exists = prng.chance(0.85)
+    for (let left = prng.between(1, 7); left > 0; left--)
+      this.#entries.push({
+        offset: this.#end,
+        key: prng.chance(0.8) ? prng.between(0, 5) : null,
+        headerDueMs: this.#config.delays && prng.chance(0.3) ? this.#clock.wallMs + prng.between(-50, 400) : 0,
+        exists,
+        status: 'open',
+        isDurablyFinished: false,
+        hasEnded: false,
+        wasRetried: false,
+        lock: null,
+        failures: 0,
+        notBeforeMs: 0,
+      })
+    this.#batches.push({ from, to: this.#end })
+  }
+
+  #take(): void {
+    const prng = this.#prng
+    const queue = this.#queue
+    const at = queue.nextRead()
+    if (at === null || at >= this.#end) return
+    assert.ok(at >= this.#logStart, 'the queue wants a deleted record')
+    const batches = this.#batches.filter(({ to }) => to > at).slice(0, prng.between(1, 4))
+    const range = { from: batches[0]?.from ?? 0, to: batches.at(-1)?.to ?? 0 }
+    const opened = queue.opensBatches
+    const found: Found[] = []
+    for (const { offset, key, headerDueMs, exists } of this.#entriesOf(range)) {
+      if (!exists) continue
+      const from = !opened && found.at(-1)?.to === offset ? (found.pop() as Found).from : offset
+      found.push({ from, to: offset + 1, ...(opened ? { key, dueMs: headerDueMs } : {}) })
+    }
+    const read = { ...range, found, opened }
+    queue.read(read)
+    if (prng.chance(0.1)) this.#staleRead = read
+    const take = { member: prng.pick(members), countMax: prng.between(1, 9), batches, wholeBatches: prng.chance(0.5) }
+    const taken = queue.take(take)
+    if (taken === null) return
+    let count = 0
+    let reached = range.from
+    for (const acquired of taken.acquired) {
+      assert.ok(reached <= acquired.from && acquired.from < acquired.to && acquired.to <= range.to, 'ranges rise')
+      reached = acquired.to
+      for (const entry of this.#entriesOf(acquired)) {
+        this.#checkDelivery(entry)
+        assert.equal(acquired.deliveryCount, entry.failures + 1, 'the delivery count is wrong')
+        if (entry.failures > 0 && entry.failures + 1 >= this.#config.deliveryLimit)
+          assert.ok(taken.alone && taken.count === 1, 'a last attempt is not alone')
+        entry.lock = { member: take.member, lockId: taken.lockId, endMs: this.#clock.elapsedMs + lockMs }
+        count++
+      }
+    }
+    assert.equal(taken.count, count)
+    assert.ok(take.wholeBatches || count <= take.countMax)
+    assert.ok(queue.summary(0).locked <= this.#config.locksMax, 'the lock limit is passed')
+  }
+
+  #checkDelivery(entry: Entry): void {
+    assert.ok(this.#isReadable(entry), 'an offset without a record is delivered')
+    assert.ok(!entry.isDurablyFinished, 'a durably finished record comes again')
+    assert.equal(entry.status, 'open', 'a record that has ended comes again')
+    assert.equal(entry.lock, null, 'a record has two locks')
+    const dueMs = Math.max(entry.notBeforeMs, entry.wasRetried ? 0 : entry.headerDueMs)
+    assert.ok(this.#clock.wallMs >= dueMs, 'a record is early')
+    if (dueMs > 0) this.seen.add('delivered after a wait')
+    if (this.#config.order === 'none' || entry.key === null) return
+    for (const other of this.#entries) {
+      if (other.key !== entry.key || other === entry || !this.#isReadable(other)) continue
+      if (other.lock !== null) assert.ok(this.#unordered.has(other.lock), 'a key has two locks')
+      // A retried record joins the end of its key's list.
+      if (other.offset > entry.offset || other.wasRetried || entry.wasRetried) continue
+      assert.ok(this.#isFinishedInStore(other), 'a record passes one with its key whose end is not durable')
+      this.seen.add('delivered after its key')
+    }
+  }
+
+  #configure(config: QueueConfig): void {
+    if (this.#config.order === 'none') for (const { lock } of this.#entries) if (lock) this.#unordered.add(lock)
+    this.#config = config
+    this.#queue.configure(config)
+  }
+
+  #acknowledge(): void {
+    const prng = this.#prng
+    const locked = this.#entries.filter(entry => entry.lock !== null)
+    if (locked.length === 0) return
+    const { offset, lock } = prng.pick(locked)
+    const member = prng.chance(0.9) ? (lock?.member as string) : prng.pick(members)
+    const holder = prng.chance(0.5) ? { member } : { lockId: (lock?.lockId as number) - prng.pick([0, 0, 0, 0, 1]) }
+    const acknowledgements: Acknowledgement[] = []
+    for (let from = offset, left = prng.pick([1, 1, 2]); left > 0; left--) {
+      const to = from + prng.pick([1, 1, 1, 2, 4])
+      const type = prng.pick(['accept', 'accept', 'release', 'release', 'reject', 'renew', 'gap', 'giveBack'] as const)
+      acknowledgements.push({ from, to, type, ...(prng.chance(0.3) ? { delayMs: prng.between(0, 200) } : {}) })
+      from = to
+    }
+    this.#apply(holder, acknowledgements)
+  }
+
+  #apply(holder: Holder, acknowledgements: readonly Acknowledgement[]): void {
+    const holds = ({ lock }: Entry) =>
+      'member' in holder ? lock?.member === holder.member : lock?.lockId === holder.lockId
+    const isHeld = acknowledgements.every(range => range.to <= this.#end && this.#entriesOf(range).every(holds))
+    const result = this.#queue.acknowledge(holder, acknowledgements)
+    assert.equal(result.outcome, isHeld ? 'ok' : 'notLocked', 'an acknowledgement has the wrong outcome')
+    this.seen.add(result.outcome)
+    if (result.outcome !== 'ok') return
+    for (const { type, delayMs, ...range } of acknowledgements)
+      for (const entry of this.#entriesOf(range)) {
+        if (type === 'renew') (entry.lock as { endMs: number }).endMs = this.#clock.elapsedMs + lockMs
+        else if (type === 'giveBack') entry.lock = null
+        else if (type === 'release') this.#fail(entry, delayMs)
+        else if (type === 'reject') this.#giveUp(entry, result.version)
+        else this.#finish(entry, result.version)
+      }
+  }
+
+  #fail(entry: Entry, delayMs?: number): void {
+    if (entry.failures + 1 >= this.#config.deliveryLimit) {
+      this.#giveUp(entry, this.#queue.version)
+      return
+    }
+    const waitMs = delayMs ?? Math.min(this.#config.backoffMs * 2 ** entry.failures, 100)
+    entry.lock = null
+    entry.failures++
+    entry.notBeforeMs = waitMs > 0 ? this.#clock.wallMs + waitMs : 0
+  }
+
+  #giveUp(entry: Entry, version: number): void {
+    entry.failures++
+    entry.lock = null
+    if (this.#config.deadLetters) entry.status = 'letterPending'
+    else this.#finish(entry, version)
+  }
+
+  #finish(entry: Entry, version: number): void {
+    entry.lock = null
+    entry.status = 'finished'
+    entry.hasEnded = true
+    const { wasRetried } = entry
+    const run = () => {
+      if (!wasRetried && !entry.wasRetried) entry.isDurablyFinished = true
+    }
+    this.#onDurable.push({ version, run })
+  }
+
+  #pass(ms: number): void {
+    this.#clock.advance(ms)
+    const isDue = this.#entries.some(({ lock }) => lock !== null && lock.endMs <= this.#clock.elapsedMs)
+    if (isDue) assert.equal(this.#queue.nextTickInMs(), 0, 'the timer misses the end of a lock')
+    for (let ticks = 0; this.#queue.nextTickInMs() === 0; ticks++) {
+      assert.ok(ticks < 1000, 'the ticks do not end')
+      this.#queue.tick()
+    }
+    for (const entry of this.#entries) if (entry.lock && entry.lock.endMs <= this.#clock.elapsedMs) this.#fail(entry)
+  }
+
+  #leave(member: string): void {
+    this.#queue.releaseMember(member)
+    while (this.#queue.nextTickInMs() === 0) this.#queue.tick()
+    for (const entry of this.#entries) if (entry.lock?.member === member) this.#fail(entry, 0)
+  }
+
+  #writeLetters(): void {
+    const letters = this.#queue.deadLetters(this.#prng.between(1, 4))
+    this.#queue.deadLettersWritten(letters.map(letter => letter.offset))
+    for (const { offset, deliveryCount } of letters) {
+      const entry = this.#entries[offset - this.#start] as Entry
+      assert.equal(entry.status, 'letterPending')
+      assert.equal(deliveryCount, entry.failures)
+      const isMarked = this.#stored.details.runAt(offset, offset + 1).dead !== null
+      assert.ok(isMarked || entry.wasRetried, 'a letter is written before its mark is durable')
+      this.#finish(entry, this.#queue.version)
+      this.seen.add('dead letter')
+    }
+  }
+
+  #retry(): void {
+    if (this.#entries.length === 0) return
+    const entry = this.#prng.pick(this.#entries)
+    if (!this.#isReadable(entry)) return
+    assert.equal(this.#queue.retry([entry.offset, entry.offset]), entry.status === 'finished' ? 1 : 0)
+    if (entry.status !== 'finished') return
+    Object.assign(entry, { status: 'open', isDurablyFinished: false, wasRetried: true, failures: 0, notBeforeMs: 0 })
+    const run = () => {
+      if (entry.status !== 'finished') entry.hasEnded = this.#isFinishedInStore(entry) && entry.hasEnded
+    }
+    this.#onDurable.push({ version: this.#queue.version, run })
+    this.seen.add('retry')
+  }
+
+  #compact(): void {
+    if (this.#entries.length > 0) this.#prng.pick(this.#entries).exists = false
+  }
+
+  #retain(): void {
+    this.#logStart = Math.min(this.#logStart + this.#prng.between(0, 25), this.#end)
+    this.#queue.expireBelow(this.#logStart)
+  }
+
+  /** Begins a write, or ends the one in flight. A write that fails may have been applied. */
+  #write(): void {
+    const change = this.#inFlight
+    this.#inFlight = this.#queue.nextChange()
+    if (change === null) return
+    assert.equal(this.#inFlight, null, 'two changes are in flight')
+    const fails = this.#prng.chance(0.2)
+    if (!fails || this.#prng.chance(0.5)) this.#store(change)
+    if (fails) this.#queue.writeFailed()
+    else this.#queue.written()
+    const { durableVersion, version } = this.#queue
+    for (const waiter of this.#onDurable) if (waiter.version <= durableVersion) waiter.run()
+    this.#onDurable = this.#onDurable.filter(waiter => waiter.version > durableVersion)
+    if (durableVersion === version) this.#checkStoreIsCurrent()
+  }
+
+  #store(change: Change): void {
+    this.#stored.apply(decodeChange(encodeChange(change)))
+    this.#merged = mergeChanges(this.#merged, change)
+    for (const entry of this.#entries)
+      if (this.#isReadable(entry) && !entry.hasEnded)
+        assert.ok(!this.#isFinishedInStore(entry), 'an unfinished record has vanished')
+  }
+
+  #checkStoreIsCurrent(): void {
+    for (const entry of this.#entries) {
+      const { deliveryCount, dueMs, dead } = this.#stored.details.runAt(entry.offset, entry.offset + 1)
+      assert.equal(dead !== null, entry.status === 'letterPending', 'the stored mark is wrong')
+      if (!this.#isReadable(entry)) continue
+      assert.equal(this.#isFinishedInStore(entry), entry.status === 'finished', 'the stored state is behind')
+      if (entry.status === 'finished') continue
+      assert.equal(deliveryCount, entry.failures, 'the stored delivery count is wrong')
+      if (entry.status === 'open') assert.ok(Math.max(dueMs, this.#clock.wallMs) >= entry.notBeforeMs)
+    }
+  }
+
+  /** The model forgets what the store lacks. The checks of each write have shown that the store has what was promised. */
+  #crash(): void {
+    if (this.#inFlight !== null && this.#prng.chance(0.5)) this.#store(this.#inFlight)
+    this.#inFlight = null
+    this.#onDurable = []
+    for (const entry of this.#entries) {
+      const { deliveryCount, dueMs, dead } = this.#stored.details.runAt(entry.offset, entry.offset + 1)
+      entry.hasEnded = this.#isFinishedInStore(entry)
+      entry.status = entry.hasEnded ? 'finished' : dead === null ? 'open' : 'letterPending'
+      Object.assign(entry, { lock: null, failures: deliveryCount, notBeforeMs: dueMs })
+    }
+    this.#queue = this.#load()
+    this.seen.add('crash')
+  }
+
+  #checkSummary(): void {
+    const { ready, locked, delayed, blocked, deadLettersPending, lag } = this.#queue.summary(this.#end)
+    assert.equal(locked, this.#entries.filter(entry => entry.lock !== null).length, 'the count of locks is wrong')
+    assert.equal(deadLettersPending, this.#entries.filter(entry => entry.status === 'letterPending').length)
+    assert.ok(Math.min(ready, delayed, blocked) >= 0 && ready + locked + delayed + blocked + deadLettersPending === lag)
+    const open = this.#entries.filter(entry => this.#isReadable(entry) && entry.status !== 'finished')
+    assert.ok(lag >= open.length, 'an unfinished record has vanished')
+  }
+}

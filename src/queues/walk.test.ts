@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import type { Queue } from './queue.ts'
+import { walk } from './testing/walk.ts'
+
+const firstSeed = Number(process.env['TEST_SEED'] ?? 1)
+const seeds = Number(process.env['QUEUE_WALKS'] ?? 40)
+const steps = 500
+
+type Edit = readonly [file: 'queue.ts' | 'unwritten.ts', from: string, to: string]
+
+/** Bounds so small that every version takes several changes, and background work several ticks. */
+const smallBounds: readonly Edit[] = [
+  ['unwritten.ts', 'rangesMax = 4096', 'rangesMax = 2'],
+  ['queue.ts', 'stepRanges = 2048', 'stepRanges = 1'],
+  ['queue.ts', 'admittedMax = 64 * pageSize', 'admittedMax = 3'],
+]
+
+const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
+  'a failed write is forgotten': [
+    /behind|not durable|stored|comes again/,
+    ['unwritten.ts', 'this.#unconfirmed ??= ', 'this.#unconfirmed = '],
+  ],
+  'a version counts as durable after its first change': [
+    /behind|stored|comes again/,
+    ...smallBounds,
+    ['unwritten.ts', 'this.#remaining.size === 0 && this.#sentFrontier === this.#frontier', 'true'],
+  ],
+  'the frontier passes delayed records without their times': [
+    /early/,
+    ['unwritten.ts', 'withPlain || !isPlain(run)', 'withPlain || run.deliveryCount > 0'],
+  ],
+  'a key is free before the end of its record is durable': [
+    /not durable/,
+    [
+      'queue.ts',
+      'this.#letters.delete(from, to)',
+      '$&; if (this.#keys?.listed.has(from)) this.#keys.ended.add(from, from + 1)',
+    ],
+  ],
+  'a new leader does not read the keys again': [
+    /two locks|not durable/,
+    ['queue.ts', "'number') keys.append(offset, found.key)", "'number') {}"],
+  ],
+  'a letter is written before its mark is durable': [
+    /before its mark/,
+    ['queue.ts', 'this.#state.details.set(from, to, details)', '$&; if (details.dead) this.#letters.add(from, to)'],
+  ],
+  'a read finishes offsets that it did not cover': [
+    /vanished/,
+    ['queue.ts', 'uncovered({ from: read.from,', 'uncovered({ from: 0,'],
+  ],
+  'an old receipt is accepted': [
+    /wrong outcome/,
+    ['queue.ts', 'lock.grant.lockId !== holder.lockId', 'lock.grant.lockId < holder.lockId'],
+  ],
+}
+
+const folder = mkdtempSync(join(tmpdir(), 'tidelog-queue-walk-'))
+after(() => rmSync(folder, { recursive: true }))
+
+/** Loads edited copies of the two files. All other imports lead back to the sources. */
+async function editedQueue(edits: readonly Edit[]): Promise<typeof Queue> {
+  const copy = mkdtempSync(join(folder, 'copy-'))
+  const edited = new Set(['queue.ts', ...edits.map(([file]) => file)])
+  for (const name of edited) {
+    let text = readFileSync(new URL(name, import.meta.url), 'utf8')
+    for (const [, from, to] of edits.filter(([file]) => file === name)) {
+      assert.equal(text.split(from).length, 2, `${name} has "${from}" once`)
+      text = text.replace(from, to)
+    }
+    const redirected = text.replace(/from '(\.[^']+)'/g, (line, path: string) =>
+      edited.has(path.slice(2)) ? line : `from '${new URL(path, import.meta.url)}'`,
+    )
+    writeFileSync(join(copy, name), redirected)
+  }
+  writeFileSync(join(copy, 'package.json'), '{"type":"module"}')
+  return (await import(pathToFileURL(join(copy, 'queue.ts')).href)).Queue
+}
+
+describe('a random walk of a queue', () => {
+  it('agrees with the model', () => {
+    const seen = new Set<string>()
+    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) for (const what of walk(seed, steps)) seen.add(what)
+    const expected = [
+      'crash',
+      'dead letter',
+      'delivered after a wait',
+      'delivered after its key',
+      'notLocked',
+      'ok',
+      'retry',
+    ]
+    assert.deepEqual([...seen].sort(), expected)
+  })
+
+  it('agrees with the model when all work is cut into small steps', async () => {
+    const QueueClass = await editedQueue(smallBounds)
+    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) walk(seed, steps, QueueClass)
+  })
+
+  for (const [name, [symptom, ...edits]] of Object.entries(plantedBugs))
+    it(`notices that ${name}`, async () => {
+      const QueueClass = await editedQueue(edits)
+      assert.throws(() => {
+        for (let seed = 1; seed <= 100; seed++) walk(seed, steps, QueueClass)
+      }, symptom)
+    })
+})
