@@ -13,8 +13,8 @@ describe('the figures of a queue', () => {
   it('writes one change of at most 30 bytes for 500 accepted records', () => {
     const h = new Harness()
     const start = 10 ** 12
-    h.queue.beginAt(start)
-    h.write()
+    h.stored.frontier = start
+    h.reload()
     for (let from = start; from < start + 50_000; from += 500) {
       h.read(from, from + 500)
       assert.equal(h.take(500)?.acquired.length, 1)
@@ -43,7 +43,7 @@ describe('the figures of a queue', () => {
       h.read(from, from + 1000, () => ({ dueMs: firstMs + prng.between(0, 86_400_000) }))
     assert.ok(h.queue.memoryBytes <= 13 * million, `${h.queue.memoryBytes}`)
     // A leader that fails midway has stored the times of all records below the stored frontier.
-    assert.ok(Math.max(...h.write(20)) <= 60_000)
+    assert.ok(Math.max(...h.write(5)) <= 60_000)
     const { frontier } = h.stored
     assert.ok(frontier > 0 && frontier < million && h.queue.durableVersion < h.queue.version)
     h.reload()

@@ -58,14 +58,6 @@ describe('taking from a queue', () => {
     ])
   })
 
-  it('gives nothing until its start is durable', () => {
-    const h = new Harness()
-    h.queue.beginAt(2 ** 50)
-    assert.equal(h.queue.nextRead(), null)
-    h.write()
-    assert.deepEqual([h.queue.nextRead(), h.reload().nextRead()], [2 ** 50, 2 ** 50])
-  })
-
   it('stands still when memory is full, while acknowledgements and retries go on', () => {
     const h = new Harness()
     h.read(0, 2)

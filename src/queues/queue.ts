@@ -9,7 +9,7 @@
  * The driver reads the partition, sets one timer and writes the changes. After any call it looks at `hasChange`,
  * `nextTickInMs`, `nextRead` and `deadLetters`. A queue that is fenced is dropped, and its locks with it.
  */
-import { invariant, unreachable } from '../base/invariant.ts'
+import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
 import { deliveryCountMax, dueMsMax, plain } from './details.ts'
@@ -67,7 +67,7 @@ export class Queue {
   /** Offsets that were loaded, or that lost their key, and have not been checked for whether they are ready. */
   readonly #unsorted = new OffsetSet()
 
-  /** The queue owns `state` from now on. */
+  /** `state` is what the coordinator has stored. The queue owns it from now on. */
   constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng) {
     this.#state = state
     this.#config = config
@@ -78,14 +78,6 @@ export class Queue {
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()
     this.tick()
-  }
-
-  /** Sets the start of a queue that has no stored state. Another leader could choose a later one, so it is written first. */
-  beginAt(offset: number): void {
-    invariant(this.#state.frontier === 0, 'only a new queue is given a start')
-    this.#state.frontier = offset
-    this.#unwritten.note(0, offset)
-    this.#requiredVersion = this.version
   }
 
   /** Locks and due times keep their ends. Pending dead letters stay pending. */

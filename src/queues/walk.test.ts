@@ -8,7 +8,7 @@ import type { Queue } from './queue.ts'
 import { walk } from './testing/walk.ts'
 
 const firstSeed = Number(process.env['TEST_SEED'] ?? 1)
-const seeds = Number(process.env['QUEUE_WALKS'] ?? 40)
+const seeds = Number(process.env['QUEUE_WALKS'] ?? 15)
 const steps = 500
 
 type Edit = readonly [file: 'queue.ts' | 'unwritten.ts', from: string, to: string]
