@@ -86,6 +86,8 @@ export class EngineCluster implements AsyncDisposable {
     for (const id of options.oldNodes ?? []) cluster.node(id).engine.clusterClock?.close()
     await Promise.all(engines.map(engine => engine.whenRegistered))
     await cluster.until('all nodes are known everywhere', () => engines.every(one => one.nodes().length === count))
+    // As a real start does. Until then the first node is the only voter, and the cluster does not survive its loss.
+    await Promise.all(engines.map(engine => engine.whenAllVote()))
     return cluster
   }
 

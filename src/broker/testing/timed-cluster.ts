@@ -31,7 +31,6 @@ export async function timedCluster(count: number, options: EngineClusterOptions 
     for (const untilMs = time.monotonicMs() + limitMs; !(await isSo()); await wait(20))
       assert.ok(time.monotonicMs() < untilMs, `waited in vain: ${what}; ${JSON.stringify(events.slice(-15))}`)
   }
-  await until('all vote', () => cluster.node(1).engine.quorum().voters.length === Math.min(count, 3))
   const partition = (id: number, name = 't') => cluster.node(id).engine.topicByName(name)?.partitions[0] as Partition
   const leader = (name = 't') => cluster.running.find(id => partition(id, name)?.isReady === true) ?? 0
   const chain = (name = 't') => {

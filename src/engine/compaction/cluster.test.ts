@@ -37,7 +37,6 @@ async function readAll(partition: PartitionStore): Promise<string[]> {
 /** A compacted topic with three copies, somebody who leads it, and what he is asked for. */
 async function makeTable(cluster: EngineCluster) {
   // Before that the cluster needs each of two, or the first alone.
-  await cluster.until('all vote', () => cluster.node(1).engine.quorum().voters.length === 3)
   // Raft's leader does not lead it, so that who does can be cut off from what is agreed on.
   const raftLeader = cluster.node(1).engine.node.leader as NodeId
   const ids = [1, 2, 3] as NodeId[]

@@ -53,7 +53,6 @@ async function start(aheadMs: number, oldNodes: readonly number[] = []) {
       await wait(20)
     }
   }
-  await until('all vote', () => cluster.node(1).engine.quorum().voters.length === 3)
   const partition = (id: number, name: string) =>
     cluster.node(id).engine.topicByName(name)?.partitions[0] as PartitionStore
   const leads = (id: number, name: string) => partition(id, name)?.leader === id && partition(id, name).isReady

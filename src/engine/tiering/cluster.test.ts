@@ -137,7 +137,6 @@ describe('the archive of a cluster', () => {
       }
       const { cluster, writeSegment, chain, leader } = await start(store)
       await using _ = cluster
-      await cluster.until('all vote', () => cluster.node(1).engine.quorum().voters.length === 3)
       await writeSegment('a')
       await cluster.until('it is on its way', () => uploads.length === 1)
       const uploader = Number(/^p(\d+)-/.exec(uploads[0] as string)?.[1])
@@ -204,7 +203,6 @@ describe('the archive of a cluster', () => {
     const store = new MemoryStore()
     const never = { ...set, 'remote.log.manager.task.interval.ms': '3600000' }
     await using cluster = await EngineCluster.start(3, { store, set: never })
-    await cluster.until('all vote', () => cluster.node(1).engine.quorum().voters.length === 3)
     const { engine } = cluster.node(1)
     const configs = new Map([['min.insync.replicas', '2']])
     const assignments = [[1, 2] as NodeId[]]
