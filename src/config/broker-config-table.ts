@@ -78,8 +78,8 @@ const otherConfigs = [
   {
     name: 'group.coordinator.rebalance.protocols',
     type: 'list',
-    default: 'classic',
-    fixed: 'only the classic protocol is supported',
+    default: 'classic,consumer,streams',
+    unused: 'the group protocols cannot be disabled',
     doc: 'The enabled group protocols.',
   },
   {

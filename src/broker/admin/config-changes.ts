@@ -1,6 +1,6 @@
 /**
  * Changes of configs, as AlterConfigs and IncrementalAlterConfigs ask for them: each resource has an outcome of its own and
- * is changed as a whole or not at all. The two differ only in what a change makes of the configs of a topic or a broker.
+ * is changed as a whole or not at all. The two differ only in what a change makes of the configs of a topic, a group or a broker.
  *
  * Changes that meet are put one after the other: each is made for a version of the topic, and made anew when somebody was
  * faster.
@@ -14,8 +14,10 @@ import {
   topicDefinition,
   topicSettings,
 } from '../../config/configs.ts'
+import { groupConfigConflict, groupConfigProblem, groupDefinition } from '../../config/group-configs.ts'
 import { notStoredText } from '../../config/tiering-rules.ts'
 import { within } from '../../engine/api/deadline.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { tell } from '../request/audit.ts'
@@ -33,7 +35,6 @@ import {
   invalid,
   isResourceType,
   type NamedResource,
-  type ResourceType,
   resourceKey,
   resourceTypes,
 } from './config-resources.ts'
@@ -124,11 +125,12 @@ async function changeResource<A extends AskedChange>(
   if (repeated(configs.map(config => config.name)).size > 0) return invalid('A config is named twice.')
   const denied = accessRefusal(context, type, name, 'ALTER_CONFIGS')
   if (denied !== null) return denied
-  if (type !== resourceTypes.topic && type !== resourceTypes.broker) {
+  if (type === resourceTypes.brokerLogger || type === resourceTypes.clientMetrics) {
     const given = configs.find(({ configOperation }) => configOperation !== configOperations.delete)
     return refuseFixed(type, name, given?.name, context)
   }
-  const work = (type === resourceTypes.topic ? changeTopic : changeBroker)(asked, change, validateOnly, context)
+  const perform = type === resourceTypes.topic ? changeTopic : type === resourceTypes.group ? changeGroup : changeBroker
+  const work = perform(asked, change, validateOnly, context)
   const outcome = await within(context.parts.clock, waitMsWithin(context, alterMsMax), work)
   return outcome === null ? tooLate : outcome.refusal
 }
@@ -147,6 +149,34 @@ async function changeBroker<A extends AskedChange>(
     tell(context, { event: 'broker configured', broker, configs: differences(before, after) })
   const apply = (own: Configs, rules: ConfigRules) => change(asked, own, rules)
   return { refusal: await changeBrokerConfigs({ isClusterWide, validateOnly, apply, onChanged }, context) }
+}
+
+async function changeGroup<A extends AskedChange>(
+  asked: A,
+  change: Change<A>,
+  validateOnly: boolean,
+  context: RequestContext,
+): Promise<{ readonly refusal: ConfigRefusal | null }> {
+  const { storage, configs: broker } = context.parts
+  const refusalOf = (message: string | null) =>
+    message === null ? null : ({ error: 'INVALID_CONFIG', message } as const)
+  const rules: ConfigRules = {
+    check: (name, value) => refusalOf(groupConfigProblem(broker, name, value)),
+    typeOf: name => groupDefinition(name)?.type,
+    // Only lists build on the inherited value, and groups have none.
+    inherited: () => undefined,
+  }
+  const group = asked.resourceName
+  const refusal = await groupConfigsOf(storage).change<ConfigRefusal>(group, {
+    validateOnly,
+    apply(before) {
+      const after = change(asked, before, rules)
+      return 'error' in after ? after : (refusalOf(groupConfigConflict(broker, after)) ?? after)
+    },
+    onChanged: (before, after) =>
+      tell(context, { event: 'group configured', group, configs: differences(before, after) }),
+  })
+  return { refusal }
 }
 
 const tooLate: ConfigRefusal = {
@@ -230,7 +260,7 @@ function brokersNeed(
 
 /** What has no configs that can be altered: to alter none of them, or to reset them, is to succeed. */
 function refuseFixed(
-  type: Exclude<ResourceType, typeof resourceTypes.topic | typeof resourceTypes.broker>,
+  type: typeof resourceTypes.brokerLogger | typeof resourceTypes.clientMetrics,
   name: string,
   config: string | undefined,
   context: RequestContext,
@@ -246,8 +276,6 @@ function refuseFixed(
         error: 'INVALID_CONFIG',
         message: `There is no logger ${shown}; use --log-level to set the level of all loggers.`,
       }
-    case resourceTypes.group:
-      return { error: 'INVALID_CONFIG', message: `Groups have no config ${shown}.` }
     case resourceTypes.clientMetrics:
       return invalid(`Client metrics have no config ${shown}.`)
   }

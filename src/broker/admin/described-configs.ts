@@ -2,6 +2,8 @@
 
 import { type BrokerConfigs, brokerDefinitionList, fixedBy } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
+import { groupConfigTable } from '../../config/group-config-table.ts'
+import { effectiveValue } from '../../config/group-configs.ts'
 import { kafkaOnlyBrokerConfigs } from '../../config/kafka-only-broker-configs.ts'
 import { defaultMinInsync, minInsyncConfig } from '../../config/min-insync.ts'
 import {
@@ -15,6 +17,8 @@ import type { TopicSpec } from '../../engine/api/storage.ts'
 /** Where a value comes from, by Kafka's numbers. */
 export const configSources = { topic: 1, dynamicBroker: 2, dynamicDefault: 3, broker: 4, default: 5 } as const
 export type ConfigSource = (typeof configSources)[keyof typeof configSources]
+/** Only a group's configs have this source. */
+const groupSource = 8
 
 const configTypes = {
   boolean: 1,
@@ -26,22 +30,22 @@ const configTypes = {
   list: 7,
 } as const satisfies Record<ConfigType, number>
 
-export interface DescribedConfig {
+export interface DescribedConfig<Source = ConfigSource> {
   readonly name: string
   /** Null for a config that has no value of its own, as log.retention.ms where only log.retention.hours has one. */
   readonly value: string | null
-  readonly source: ConfigSource
+  readonly source: Source
   readonly readOnly: boolean
   readonly typeCode: number
   readonly doc: string
   /** Everything that gives it a value, the winner first. */
-  readonly synonyms: readonly DescribedSynonym[]
+  readonly synonyms: readonly DescribedSynonym<Source>[]
 }
 
-export interface DescribedSynonym {
+export interface DescribedSynonym<Source = ConfigSource> {
   readonly name: string
   readonly value: string
-  readonly source: ConfigSource
+  readonly source: Source
 }
 
 /** Every config of a topic, in order of name. `nodes`: how many the cluster has. */
@@ -103,6 +107,30 @@ export function describeClusterConfigs({ dynamic }: BrokerConfigs): DescribedCon
     if (value === undefined) return []
     const own = { name: row.name, value, source: configSources.dynamicDefault }
     return [{ ...factsOf(row), ...own, readOnly: false, synonyms: [own] }]
+  })
+}
+
+/** Every config of a group, in order of name, whether the group exists or not. */
+export function describeGroupConfigs(
+  broker: BrokerConfigs,
+  overrides: ReadonlyMap<string, string>,
+): DescribedConfig<number>[] {
+  const layers = layersOf(broker)
+  return groupConfigTable.map(row => {
+    const { name, synonym } = row
+    const value = effectiveValue(broker, overrides, row)
+    const synonyms = [
+      ...(overrides.has(name) ? [{ name, value, source: groupSource }] : []),
+      ...synonymsOf(layers, synonym === undefined ? [] : [{ name: synonym, default: row.default }]),
+    ]
+    return {
+      ...factsOf(row),
+      name,
+      value,
+      source: synonyms[0]?.source ?? configSources.default,
+      readOnly: false,
+      synonyms,
+    }
   })
 }
 

@@ -4,6 +4,8 @@ import { ropeOf, sliceRope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse } from '../../wire/exchange.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
+import { handlers } from '../broker.ts'
+import { featuresOf } from '../request/features.ts'
 import { errorIn, testBroker, testConnection } from '../testing/test-broker.ts'
 
 const api = apis.apiVersions
@@ -75,10 +77,16 @@ for (const version of versionsOf(api.request)) {
     assert.equal(errorIn(answer), 'NONE')
     const ranges = Object.fromEntries(answer.apiKeys.map(row => [row.apiKey, [row.minVersion, row.maxVersion]]))
     assert.deepEqual(ranges, Object.fromEntries(rangesOfKafka))
-    const name = 'transaction.version'
+    const features = featuresOf(handlers.map(({ api }) => api))
+    assert.deepEqual(
+      [features.at(-1)?.name, features.at(-1)?.levelMax, features.at(-1)?.level],
+      ['transaction.version', 2, 2],
+    )
+    const supported = features.map(({ name, levelMax }) => ({ name, minVersion: 0, maxVersion: levelMax }))
+    const finalized = features.map(({ name, level }) => ({ name, maxVersionLevel: level, minVersionLevel: level }))
     // Old Java clients cannot read of a feature whose lowest level is 0.
-    assert.deepEqual(answer.supportedFeatures, version < 4 ? [] : [{ name, minVersion: 0, maxVersion: 2 }])
-    assert.deepEqual(answer.finalizedFeatures, version < 3 ? [] : [{ name, maxVersionLevel: 2, minVersionLevel: 2 }])
+    assert.deepEqual(answer.supportedFeatures, version < 4 ? [] : supported)
+    assert.deepEqual(answer.finalizedFeatures, version < 3 ? [] : finalized)
   })
 }
 

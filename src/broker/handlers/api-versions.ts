@@ -7,7 +7,7 @@
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ApiVersionsRequest, ApiVersionsResponse } from '../../wire/messages/api-versions.ts'
-import { features } from '../request/features.ts'
+import { featuresOf } from '../request/features.ts'
 import { handler } from '../request/handler.ts'
 
 const softwareForm = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
@@ -18,6 +18,7 @@ export const apiVersions = handler({
   handle(request: ApiVersionsRequest, { version, parts }): ApiVersionsResponse {
     const named = softwareForm.test(request.clientSoftwareName) && softwareForm.test(request.clientSoftwareVersion)
     if (version >= 3 && !named) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
+    const features = featuresOf(parts.served)
     return {
       errorCode: kafkaErrors.NONE,
       apiKeys: parts.served.map(advertisement),

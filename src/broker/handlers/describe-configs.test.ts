@@ -148,7 +148,6 @@ test('what has no configs here is told so by an empty list', async () => {
     [broker, ''],
     [logger, '1'],
     [metrics, 'm'],
-    [group, 'g'],
   ] as const) {
     assert.equal((await describeOne(kafka, { resourceType: resourceType!, resourceName })).size, 0)
   }

@@ -1,12 +1,13 @@
 /**
- * DescribeConfigs: every config of a topic or of this broker, or those asked for, each with where its value comes from. A
+ * DescribeConfigs: every config of a topic, a group or this broker, or those asked for, each with where its value comes from. A
  * resource that is named twice is answered once.
  *
- * A broker without a name stands for the cluster-wide dynamic defaults. Loggers, groups and client metrics have no configs here.
+ * A broker without a name stands for the cluster-wide dynamic defaults. Loggers and client metrics have no configs here.
  *
  * 1+ synonyms, if asked; 3+ types, and documentation, if asked.
  */
 
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DescribeConfigsRequest, DescribeConfigsResponse } from '../../wire/messages/describe-configs.ts'
@@ -25,6 +26,7 @@ import {
   type DescribedConfig,
   describeBrokerConfigs,
   describeClusterConfigs,
+  describeGroupConfigs,
   describeTopicConfigs,
 } from '../admin/described-configs.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -41,9 +43,7 @@ export const describeConfigs = handler({
 
   async handle(request: DescribeConfigsRequest, context): Promise<DescribeConfigsResponse> {
     // A change may just have been acknowledged by another node. Without a controller, the response has what this node knows.
-    if (request.resources.some(asked => asked.resourceType === resourceTypes.broker && !isForHttpAddress(asked))) {
-      await context.parts.storage.catchUp()
-    }
+    if (request.resources.some(needsCatchUp)) await context.parts.storage.catchUp()
     const once = new Map(request.resources.map(asked => [resourceKey(asked), asked]))
     return { results: [...once.values()].map(asked => answer(asked, request, context)) }
   },
@@ -52,6 +52,11 @@ export const describeConfigs = handler({
     results: request.resources.map(asked => refused(asked, kafkaErrors[error], null)),
   }),
 })
+
+function needsCatchUp(asked: Asked): boolean {
+  const { resourceType: type } = asked
+  return type === resourceTypes.group || (type === resourceTypes.broker && !isForHttpAddress(asked))
+}
 
 function answer(asked: Asked, request: DescribeConfigsRequest, context: RequestContext): Result {
   const { resourceType, resourceName, configurationKeys } = asked
@@ -69,7 +74,7 @@ function answer(asked: Asked, request: DescribeConfigsRequest, context: RequestC
   }
 }
 
-function describe(asked: Asked, context: RequestContext): readonly DescribedConfig[] | ConfigRefusal {
+function describe(asked: Asked, context: RequestContext): readonly DescribedConfig<number>[] | ConfigRefusal {
   const { resourceType: type, resourceName: name } = asked
   if (!isResourceType(type)) return { error: 'INVALID_REQUEST', message: `There is no resource type ${type}.` }
   if (isForHttpAddress(asked)) return configsOf(type, name, context)
@@ -85,7 +90,7 @@ function configsOf(
   type: ResourceType,
   name: string,
   context: RequestContext,
-): readonly DescribedConfig[] | ConfigRefusal {
+): readonly DescribedConfig<number>[] | ConfigRefusal {
   const { configs } = context.parts
   if (type === resourceTypes.topic) {
     const topic = findNamedTopic(context, name)
@@ -96,6 +101,8 @@ function configsOf(
     return brokerNameRefusal(context, name) ?? describeBrokerConfigs(configs, factsOf(context))
   }
   if (name === '') return { error: 'INVALID_REQUEST', message: 'The resource has no name.' }
+  if (type === resourceTypes.group)
+    return describeGroupConfigs(configs, groupConfigsOf(context.parts.storage).overrides(name))
   return (type === resourceTypes.brokerLogger ? brokerNameRefusal(context, name) : null) ?? []
 }
 
@@ -113,7 +120,7 @@ function factsOf({ parts, connection }: RequestContext): ReadonlyMap<string, str
   ])
 }
 
-function resultOf(config: DescribedConfig, request: DescribeConfigsRequest): Result['configs'][number] {
+function resultOf(config: DescribedConfig<number>, request: DescribeConfigsRequest): Result['configs'][number] {
   return {
     name: config.name,
     value: config.value,

@@ -3,6 +3,7 @@
  * are none; 1+ for the types named, or for all.
  */
 
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -41,8 +42,9 @@ function namesOf(type: ResourceType, storage: Storage): readonly string[] {
     case resourceTypes.broker:
     case resourceTypes.brokerLogger:
       return [String(storage.nodeId)]
-    case resourceTypes.clientMetrics:
     case resourceTypes.group:
+      return groupConfigsOf(storage).groupIds()
+    case resourceTypes.clientMetrics:
       return []
   }
 }

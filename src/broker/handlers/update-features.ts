@@ -6,7 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { UpdateFeaturesRequest, UpdateFeaturesResponse } from '../../wire/messages/update-features.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
-import { features } from '../request/features.ts'
+import { featuresOf } from '../request/features.ts'
 import { handler } from '../request/handler.ts'
 
 export const updateFeatures = handler({
@@ -16,7 +16,7 @@ export const updateFeatures = handler({
     const rule = accessRules.updateFeatures
     if (!parts.access.check(principal, rule, clusterResource)) return answer(rule.refusal, null)
     for (const { feature, maxVersionLevel } of featureUpdates) {
-      const known = features.find(({ name }) => name === feature)
+      const known = featuresOf(parts.served).find(({ name }) => name === feature)
       if (known === undefined) {
         return answer('INVALID_UPDATE_VERSION', `This broker has no feature ${feature.slice(0, 100)}.`)
       }

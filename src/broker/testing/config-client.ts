@@ -4,12 +4,14 @@ import { errorIn, type TestClient } from './test-broker.ts'
 
 type Client = Pick<TestClient, 'ask'>
 
-/** A node's id, the cluster-wide defaults, or a topic. */
-export type ConfigTarget = number | 'cluster' | { readonly topic: string }
+/** A node's id, the cluster-wide defaults, a topic or a group. */
+export type ConfigTarget = number | 'cluster' | { readonly topic: string } | { readonly group: string }
 
 const resourceOf = (target: ConfigTarget) =>
   typeof target === 'object'
-    ? { resourceType: 2, resourceName: target.topic }
+    ? 'topic' in target
+      ? { resourceType: 2, resourceName: target.topic }
+      : { resourceType: 32, resourceName: target.group }
     : { resourceType: 4, resourceName: target === 'cluster' ? '' : String(target) }
 
 /** Null removes a config. Rejects with `ERROR_NAME: message`. */

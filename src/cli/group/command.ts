@@ -1,7 +1,7 @@
 /** `tidelog group`: what can be said to it. What each word does is in files of their own, loaded when it is used. */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
-import { collect, parseDuration, parseTime, wholeNumber } from '../terminal/values.ts'
+import { collect, parseDuration, parsePair, parseTime, wholeNumber } from '../terminal/values.ts'
 
 const seekHelp = `
 The command shows each committed offset and its new value; --yes applies the change. The group must have no active members.
@@ -19,6 +19,12 @@ export function define(program: Command): void {
     .addOption(brokersOption())
     .addOption(outputOption())
     .action(async (id, flags) => (await import('./show.ts')).describeGroup(id, flags))
+  verb(group, 'config <ID>', 'Show or change the configs of a consumer, share or streams group.')
+    .addOption(brokersOption())
+    .addOption(outputOption())
+    .option('--add-config <NAME=VALUE>', 'set a config; may be repeated', collect(parsePair))
+    .option('--delete-config <NAME>', 'reset a config to its default; may be repeated', collect(String))
+    .action(async (id, flags) => (await import('./config.ts')).configureGroup(id, flags))
   verb(group, 'seek <ID>', 'Reset the committed offsets of a group.')
     .addOption(brokersOption())
     .addOption(outputOption())

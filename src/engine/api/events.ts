@@ -63,6 +63,7 @@ export type AskedEvent =
   | { readonly event: 'topic grown'; readonly topic: string; readonly from: number; readonly partitions: number }
   /** By name what it is now; null for the default. */
   | { readonly event: 'topic configured'; readonly topic: string; readonly configs: Configs }
+  | { readonly event: 'group configured'; readonly group: string; readonly configs: Configs }
   /** `broker`: a node's id, or `default` for the whole cluster. */
   | { readonly event: 'broker configured'; readonly broker: string; readonly configs: Configs }
   | ({ readonly event: 'topic deleted'; readonly topic: string; readonly partitions: number } & Amount)

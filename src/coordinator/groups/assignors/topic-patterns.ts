@@ -29,15 +29,42 @@ export function topicPattern(source: string): TopicPattern {
 }
 
 function compile(source: string): TopicPattern {
+  // The library itself would spend seconds on a million instructions before their number can be asked.
+  if (estimatedSize(source) > instructionsMax) return invalid(source, 'it is too complex')
   library ??= createRequire(import.meta.url)('re2js') as typeof import('re2js')
   try {
     const compiled = library.RE2JS.compile(source)
     if (compiled.programSize() > instructionsMax) return invalid(source, 'it is too complex')
-    return { ok: true, matches: topicName => compiled.matches(topicName) }
+    // Through a matcher, because `compiled.matches` keeps up to 8 MB of states for each pattern.
+    return { ok: true, matches: topicName => compiled.matcher(topicName).matches() }
   } catch (error) {
     if (error instanceof library.RE2JSSyntaxException) return invalid(source, error.getDescription())
     throw error
   }
+}
+
+/** Quoted text, an escape, a character class, a counted repetition with its highest count, or any other character. */
+const tokens =
+  /\\Q(.*?)(?:\\E|$)|\\[pPx]\{\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]?|\{(?:\d+,(?=\d))?(\d+),?\}|./gs
+
+/** About the number of characters and classes once all counted repetitions are written out. */
+function estimatedSize(source: string): number {
+  const enclosing: number[] = []
+  let [size, last] = [0, 0]
+  for (const [token, quoted, count] of source.matchAll(tokens)) {
+    if (token === '(') {
+      enclosing.push(size)
+    } else if (token === ')') {
+      last = size - (enclosing.pop() ?? 0)
+    } else if (count === undefined) {
+      size += quoted?.length ?? 1
+      last = 1
+    } else {
+      // RE2 refuses higher counts, with a better message.
+      size += last * Math.max(0, Math.min(Number(count), 1000) - 1)
+    }
+  }
+  return size
 }
 
 function invalid(source: string, reason: string): TopicPattern {

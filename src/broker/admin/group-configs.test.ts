@@ -1,0 +1,160 @@
+/** Group configs through the handlers, the functions for code inside the broker, and the real engine. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { DiskId, NodeId } from '../../base/ids.ts'
+import { diskless, queues } from '../../cluster/commands.ts'
+import { brokerConfigs } from '../../config/configs.ts'
+import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
+import { groupConfigOf, groupConfigsOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
+import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import { featuresOf } from '../request/features.ts'
+import { alterConfigs, describeConfigs } from '../testing/config-client.ts'
+import { startNode } from '../testing/engine-broker.ts'
+import { testBroker } from '../testing/test-broker.ts'
+import { timedCluster } from '../testing/timed-cluster.ts'
+
+const g = { group: 'g' }
+const limit = 'share.delivery.count.limit'
+const configs = brokerConfigs()
+
+describe('group configs', () => {
+  it('outrank those of the broker, raise the level only when they change, and outlive a snapshot and a kill', async () => {
+    const set = { [`group.${limit}`]: '7' }
+    const disk = new MemoryDisk()
+    {
+      await using node = await startNode(disk, { set })
+      assert.equal((await describeConfigs(node, g))[limit], `7 from 4: 4:group.${limit}=7 5:group.${limit}=5`)
+      await alterConfigs(node, g, { [limit]: '8' }, { validateOnly: true })
+      await alterConfigs(node, g, { [limit]: null })
+      assert.ok(node.engine.node.metadata.featureLevel < 10)
+      await alterConfigs(node, g, { [limit]: '8' })
+      assert.equal(node.engine.node.metadata.featureLevel, queues)
+      await node.engine.saveMetadata()
+      await alterConfigs(node, g, { 'tidelog.share.order': 'key' })
+    }
+    await using node = await startNode(disk.kill(), { set })
+    const described = await describeConfigs(node, g)
+    assert.equal(described[limit], `8 from 8: 8:${limit}=8 4:group.${limit}=7 5:group.${limit}=5`)
+    assert.equal(described['tidelog.share.order'], 'key from 8: 8:tidelog.share.order=key')
+    assert.equal(described['share.auto.offset.reset'], 'latest from 5: ')
+    const listed = async () => (await node.ask(apis.listConfigResources, 1, { resourceTypes: [32] })).configResources
+    assert.deepEqual(
+      (await listed()).map(one => one.resourceName),
+      ['g'],
+    )
+    await node.ask(apis.alterConfigs, 2, {
+      resources: [{ resourceType: 32, resourceName: 'g', configs: [] }],
+      validateOnly: false,
+    })
+    assert.deepEqual(await listed(), [])
+  })
+
+  it('are refused as a whole, with the reason', async () => {
+    const kafka = testBroker({ 'group.share.min.session.timeout.ms': '1' })
+    const refusals = [
+      ['share.delivery.count.limi', '3', /did you mean share.delivery.count.limit/],
+      [limit, '1001', /at most 1000 \(the broker's group.share.max.delivery.count.limit\)/],
+      ['share.record.lock.duration.ms', '99', /at least 100/],
+      ['consumer.session.timeout.ms', '6000', /group.consumer.min.session.timeout.ms/],
+      ['streams.num.standby.replicas', '3', /group.streams.max.standby.replicas/],
+      ['share.session.timeout.ms', '5000', /must be greater than share.heartbeat.interval.ms/],
+      ['share.auto.offset.reset', 'by_duration:-PT1H', /earliest, latest or by_duration/],
+      ['share.auto.offset.reset', 'by_duration:PT', /earliest, latest or by_duration/],
+      ['errors.deadletterqueue.topic.name', '__x', /must not start with '__'/],
+      ['errors.deadletterqueue.topic.name', 'dlq x', /ASCII letters/],
+      ['tidelog.share.retry.backoff.max.ms', '5', /is more than/],
+    ] as const
+    for (const [name, value, reason] of refusals) {
+      const refusal = await alterConfigs(kafka, g, { 'tidelog.share.retry.backoff.ms': '10', [name]: value }).catch(
+        String,
+      )
+      assert.match(String(refusal), /INVALID_CONFIG/)
+      assert.match(String(refusal), reason)
+    }
+    await assert.rejects(alterConfigs(kafka, { group: 'g'.repeat(1001) }, { [limit]: '3' }), /at most 1000 characters/)
+    assert.deepEqual(groupConfigsOf(kafka.storage).groupIds(), [])
+  })
+
+  it('are typed, keep what an operator set against a default, and are capped to the bounds of the moment', async () => {
+    const parts = { storage: testBroker().storage, configs }
+    assert.equal(await setGroupConfigs(parts, 'g', { 'share.auto.offset.reset': 'by_duration:P1DT1.5S' }), null)
+    const values = { [limit]: 50, 'errors.deadletterqueue.topic.name': 'dlq.t' }
+    assert.equal(await setGroupConfigs(parts, 'g', values, { 'share.auto.offset.reset': 'earliest' }), null)
+    const { share } = groupConfigOf(parts, 'g')
+    assert.deepEqual(share.offsetReset, { to: 'duration', durationMs: 86_401_500 })
+    assert.deepEqual([share.deliveryCountLimit, share.deadLetters?.topic], [50, 'dlq.t'])
+    assert.equal(groupConfigOf(parts, 'g').share, share)
+    const strict = brokerConfigs({
+      'group.share.max.delivery.count.limit': '10',
+      'group.share.session.timeout.ms': '3000',
+    })
+    const capped = groupConfigOf({ ...parts, configs: strict }, 'g').share
+    assert.deepEqual([capped.deliveryCountLimit, capped.heartbeatIntervalMs], [10, 1000])
+  })
+
+  it('exist for a bounded number of groups, also when the last ones come at once', async () => {
+    const parts = { storage: testBroker().storage, configs }
+    const stored = parts.storage.brokerConfigs.parts.metadata()!.groupConfigs
+    for (let index = 1; index < configuredGroupsMax; index++)
+      stored.put(`g${index}`, { version: 1, configs: new Map([[limit, '2']]) })
+    const set = async (id: string, value: number | null) =>
+      (await setGroupConfigs(parts, id, { [limit]: value }))?.error
+    assert.deepEqual(await Promise.all([set('a', 3), set('b', 3)]), [undefined, 'POLICY_VIOLATION'])
+    assert.deepEqual([await set('a', 4), await set('a', null), await set('b', 3)], [undefined, undefined, undefined])
+  })
+
+  it('wait for the last node to be upgraded', async () => {
+    const kafka = testBroker()
+    const metadata = kafka.storage.brokerConfigs.parts.metadata()!
+    const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
+    const register = (incarnation: number, featureLevel: number) => {
+      const before = incarnation - 1
+      const command = {
+        do: 'registerNode',
+        ...boot,
+        confirmed: before,
+        attempted: before,
+        incarnation,
+        featureLevel,
+      } as const
+      return kafka.storage.brokerConfigs.parts.propose(command)
+    }
+    assert.ok((await register(1, diskless)).ok)
+    await assert.rejects(
+      alterConfigs(kafka, g, { [limit]: '3' }),
+      /INVALID_REQUEST: .*node 2 runs an earlier release.*Finish the upgrade/,
+    )
+    assert.equal((await groupConfigsOf(kafka.storage).requireLevel())?.error, 'UNSUPPORTED_VERSION')
+    assert.equal(metadata.applied, 1)
+    assert.ok((await register(2, queues)).ok)
+    assert.equal(await groupConfigsOf(kafka.storage).requireLevel(), null)
+    assert.equal(metadata.featureLevel, queues)
+  })
+
+  it('reach every node of a cluster, and changes that meet are both made', async () => {
+    await using world = await timedCluster(3)
+    const third = { storage: world.cluster.node(3).engine, configs }
+    let heard = groupConfigOf(third, 'g').share
+    groupConfigsOf(third.storage).onChange(() => {
+      heard = groupConfigOf(third, 'g').share
+    })
+    await Promise.all([
+      alterConfigs(world.cluster.node(1), g, { [limit]: '9' }),
+      alterConfigs(world.cluster.node(2), g, { 'tidelog.share.order': 'key' }),
+    ])
+    await world.until('the third node has heard of both', () => heard.deliveryCountLimit === 9 && heard.order === 'key')
+  })
+})
+
+it('a feature appears once all APIs of its protocol are served', () => {
+  const shown = (...keys: number[]) =>
+    featuresOf(keys.map(key => ({ key }) as Api)).map(({ name, level }) => `${name}=${level}`)
+  assert.deepEqual(shown(68, 76, 77, 88), ['transaction.version=2'])
+  assert.deepEqual(shown(68, 69, 76, 77, 78, 79, 88, 89), [
+    'group.version=1',
+    'share.version=2',
+    'streams.version=1',
+    'transaction.version=2',
+  ])
+})
