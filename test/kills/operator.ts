@@ -18,7 +18,8 @@ export interface OperatorOptions {
 const strikeMsMax = 1_500
 const awayMsMax = 1_500
 const retryMs = 300
-const commandMsMax = 90_000
+/** A drain copies a partition's segments one at a time, and the compacted topic has hundreds of small ones. */
+const commandMsMax = 300_000
 
 export class Operator {
   kills = 0
