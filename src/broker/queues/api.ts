@@ -8,7 +8,7 @@ import type { KafkaRecord } from '../../wire/records.ts'
 
 export interface Queues {
   /**
-   * Locks records of one partition. Resolves as soon as there is one, or with none after `waitMs`. Needs READ on the group and on the
+   * Locks records at one leader. Resolves as soon as there is one, or with none after `waitMs`. Needs READ on the group and on the
    * topic. Charges `consumer_byte_rate`; the caller waits for what it owes, as after a read.
    */
   take(request: TakeRequest): Promise<Outcome<Taken>>
@@ -35,6 +35,10 @@ export type Outcome<T = unknown> = ({ readonly error: 'NONE' } & T) | Failure
 export interface Failure {
   readonly error: Exclude<KafkaErrorName, 'NONE'>
   readonly message: string
+}
+
+export function failure(error: KafkaErrorName, message: string): Failure {
+  return { error: error as Failure['error'], message }
 }
 
 export interface TakeRequest {
@@ -71,7 +75,8 @@ export type AcknowledgementType = (typeof acknowledgementTypes)[number]
 /** Fails with INVALID_RECORD_STATE if the lock is lost, and with INVALID_REQUEST if the text is no receipt. */
 export interface Acknowledgement {
   readonly receipt: string
-  readonly type: AcknowledgementType
+  /** `giveBack` is for a record that never reached a worker: it frees the lock, without backoff and without a failed delivery. */
+  readonly type: AcknowledgementType | 'giveBack'
   /** With `release`: replaces the group's backoff. */
   readonly delayMs?: number
 }
@@ -102,7 +107,7 @@ export interface QueueCounts {
   readonly dead: number
   /** Deleted by retention before they were finished. */
   readonly expired: number
-  /** Age of the record at `startOffset`; 0 if nothing is unfinished, null if its time is unknown. */
+  /** Age of the first record that is unfinished and not delayed; 0 if there is none, null if its time is unknown. */
   readonly oldestAgeMs: number | null
   /** Dead records whose letters are not written yet. */
   readonly deadLettersWaiting: number

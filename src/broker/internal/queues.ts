@@ -1,0 +1,36 @@
+/** The requests with which other nodes use the queues that this node leads (`broker/queues/messages.ts`). */
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
+import type { ReceiptLeader } from '../queues/receipt-leader.ts'
+import { type Handler, handler } from '../request/handler.ts'
+
+const failed = (error: KafkaErrorName) => ({
+  errorCode: kafkaErrors[error],
+  message: `The request failed at the partition's leader: ${error}.`,
+})
+
+export function queueHandlers(leader: ReceiptLeader): Handler[] {
+  return [
+    handler({
+      api: lockApi,
+      handle: async request => packLock(await leader.lock(request)),
+      failed: (_, error) => ({ ...failed(error), isDrained: true, takes: [] }),
+    }),
+    handler({ api: watchApi, handle: request => leader.watch(request), failed: (_, error) => failed(error) }),
+    handler({
+      api: acknowledgeApi,
+      handle: request => leader.acknowledge(request),
+      failed: (_, error) => ({ ...failed(error), lockMs: 0, errorCodes: [] }),
+    }),
+    handler({
+      api: describeApi,
+      handle: request => leader.describe(request),
+      failed: (_, error) => ({ ...failed(error), partitions: [] }),
+    }),
+    handler({
+      api: retryApi,
+      handle: request => leader.retry(request),
+      failed: (_, error) => ({ ...failed(error), retried: 0 }),
+    }),
+  ]
+}

@@ -1,0 +1,147 @@
+/**
+ * Reads partitions for queues, and keeps what it read for a few seconds: workers take the records of a batch one by one, and must not
+ * each read and decompress all of it. All groups share it. Committed batches never change, so nothing here becomes wrong.
+ */
+import type { Offset } from '../../base/ids.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
+import { hiddenBy } from '../records/decode-records.ts'
+import { type Found, readInOrder, wantedFrom } from '../records/fetch-read.ts'
+import { firstWhere, QueueBatch } from './queue-batch.ts'
+
+/** What one read covered. Offsets outside its batches hold no record: markers, aborted transactions, gaps from compaction. */
+export interface BatchRange {
+  readonly from: number
+  readonly to: number
+  readonly batches: readonly QueueBatch[]
+}
+
+/** `late`: the object store has not delivered yet. `empty`: the partition gave nothing, and no reason. */
+export type ReadMiss = Exclude<KafkaErrorName, 'NONE'> | 'late' | 'empty'
+
+interface Entry extends BatchRange {
+  /** The entries of its partition and isolation level: ascending and disjoint. */
+  readonly siblings: Entry[]
+  readonly readAtMs: number
+  bytes: number
+}
+
+const bytesMax = 32 << 20
+const keepMs = 5_000
+/** Estimates of the memory besides the stored bytes. */
+const entryBytes = 1024
+const batchBytes = 400
+const recordBytes = 16
+
+export class BatchCache {
+  readonly #clock: Clock
+  readonly #compute: Compute
+  readonly #uncommitted = new WeakMap<PartitionStore, Entry[]>()
+  readonly #committed = new WeakMap<PartitionStore, Entry[]>()
+  /** The oldest first. */
+  readonly #entries = new Set<Entry>()
+  #bytes = 0
+
+  constructor(clock: Clock, compute: Compute) {
+    this.#clock = clock
+    this.#compute = compute
+  }
+
+  find(partition: PartitionStore, isCommitted: boolean, offset: number): BatchRange | null {
+    const entries = this.#entriesOf(partition, isCommitted)
+    const entry = entries[firstWhere(entries, ({ to }) => to > offset)]
+    return entry !== undefined && entry.from <= offset ? entry : null
+  }
+
+  /** A range that includes `offset`, which must be readable at that isolation level. */
+  async read(
+    partition: PartitionStore,
+    isCommitted: boolean,
+    offset: number,
+    bytesWanted: number,
+  ): Promise<BatchRange | ReadMiss> {
+    const wanted = wantedFrom(partition, offset as Offset, bytesWanted, { isCommitted })
+    const [found] = (await readInOrder([wanted], bytesWanted, new Set())) as [Found]
+    try {
+      if (found.error !== 'NONE') return found.error
+      if (found.records.length === 0) return found.isLate === true ? 'late' : 'empty'
+      return this.find(partition, isCommitted, offset) ?? this.#add(this.#entriesOf(partition, isCommitted), offset, found)
+    } finally {
+      found.release?.()
+    }
+  }
+
+  /** Makes the records of a compressed batch of the range available. */
+  async decompress(range: BatchRange, batch: QueueBatch): Promise<void> {
+    const bytes = await batch.decompress(this.#compute)
+    const entry = range as Entry
+    if (!this.#entries.has(entry)) return
+    entry.bytes += bytes
+    this.#bytes += bytes
+    this.trim(entry)
+  }
+
+  /** Evicts what is old, and the oldest beyond the limit. `kept` stays, so that a batch above the limit is still read only once. */
+  trim(kept?: BatchRange): void {
+    const oldMs = this.#clock.monotonicMs() - keepMs
+    for (const entry of this.#entries) {
+      if (this.#bytes <= bytesMax && entry.readAtMs > oldMs) return
+      if (entry === kept) continue
+      this.#entries.delete(entry)
+      this.#bytes -= entry.bytes
+      entry.siblings.splice(entry.siblings.indexOf(entry), 1)
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
+  }
+
+  #add(siblings: Entry[], offset: number, { records, aborted = [] }: Found): BatchRange | ReadMiss {
+    // A copy, because the log reuses its memory.
+    const bytes = Buffer.concat(records.chunks, records.length)
+    const place = firstWhere(siblings, ({ to }) => to > offset)
+    const limit = siblings[place]?.from ?? Number.POSITIVE_INFINITY
+    const isAborted = hiddenBy(aborted)
+    const batches: QueueBatch[] = []
+    let from = offset
+    let to = offset
+    let size = entryBytes + bytes.length
+    for (let at = 0; at + batchHeaderBytes <= bytes.length && to < limit; ) {
+      const header = readBatchHeader(bytes, at)
+      const batch = new QueueBatch(header, bytes.subarray(at, at + header.bytes))
+      at += header.bytes
+      from = Math.min(from, batch.first)
+      to = Math.max(to, batch.end)
+      if (isAborted(header) || (header.attributes & controlBit) !== 0 || header.recordCount === 0) continue
+      batches.push(batch)
+      size += batchBytes + recordBytes * Math.min(header.recordCount, header.bytes)
+    }
+    if (to === offset) return 'empty'
+    from = Math.max(from, siblings[place - 1]?.to ?? 0)
+    const entry = { from, to: Math.min(to, limit), batches, siblings, readAtMs: this.#clock.monotonicMs(), bytes: size }
+    siblings.splice(place, 0, entry)
+    this.#entries.add(entry)
+    this.#bytes += size
+    this.trim(entry)
+    return entry
+  }
+
+  #entriesOf(partition: PartitionStore, isCommitted: boolean): Entry[] {
+    const all = isCommitted ? this.#committed : this.#uncommitted
+    let entries = all.get(partition)
+    if (entries === undefined) {
+      entries = []
+      all.set(partition, entries)
+    }
+    return entries
+  }
+}
+
+/** The first batch of the range that ends behind the offset. It may begin behind it, too. */
+export function batchFrom({ batches }: BatchRange, offset: number): QueueBatch | undefined {
+  return batches[firstWhere(batches, ({ end }) => end > offset)]
+}

@@ -1,0 +1,190 @@
+/**
+ * Dead letters (KIP-1191). The core marks a record as dead durably, the letter is appended, and then the record is finished: a crash may
+ * double a letter, and never loses one. A letter that cannot be written waits, and the problem is reported.
+ *
+ * As in Kafka, the broker writes letters under no principal. Whoever configures a group can only direct them to a topic whose name has the
+ * required prefix and whose own config allows it.
+ */
+import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
+import { canWait } from '../../engine/api/faults.ts'
+import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { Queue } from '../../queues/queue.ts'
+import type { DeadCause, DeadLetter } from '../../queues/types.ts'
+import type { RecordDraft } from '../../wire/build-batch.ts'
+import { batchHeaderBytes } from '../../wire/record-batch.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import type { QueueReader } from './queue-reader.ts'
+
+export interface DeadLetterParts {
+  readonly storage: Storage
+  readonly clock: Clock
+  /** Reaches the partition's leader. */
+  append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
+  /** Resolves to why it failed, or to null. */
+  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<string | null>
+  report(what: string): void
+  fail(error: unknown): void
+}
+
+interface Source {
+  readonly groupId: string
+  readonly partition: PartitionStore
+  readonly core: Queue
+  readonly reader: QueueReader
+  readonly config: ShareGroupConfig
+  readonly isRetired: boolean
+  settle(): void
+}
+
+/** The record that a letter stands for. */
+export interface LetterAddress {
+  readonly groupId: string
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+const headerPrefix = '__dlq.errors.'
+const enableConfig = 'errors.deadletterqueue.group.enable'
+/** Kafka's words, which programs that read letters may compare. */
+const causeTexts: Record<DeadCause, string> = {
+  rejected: 'Offset rejected by client.',
+  deliveryLimit: 'Offset delivery count exceeded the threshold.',
+}
+
+const lettersPerBatch = 500
+const batchBytesMax = 256 << 10
+const recordOverheadBytes = 32
+const headerOverheadBytes = 10
+const retryMs = 1_000
+const lateAttemptsMax = 200
+const lateAgainMs = 50
+
+/** Writes the letters of one queue, one batch at a time. */
+export class DeadLetterWriter {
+  /** Why the last attempt failed. */
+  problem: string | null = null
+  readonly #parts: DeadLetterParts
+  readonly #source: Source
+  readonly #topicName: string
+  #isWriting = false
+  #notBeforeMs = 0
+
+  constructor(parts: DeadLetterParts, source: Source, topicName: string) {
+    this.#parts = parts
+    this.#source = source
+    this.#topicName = topicName
+  }
+
+  /** The queue calls this after every step, and at least once a second. */
+  start(): void {
+    if (this.#isWriting) return
+    if (this.#source.core.deadLetters(1).length === 0) this.problem = null
+    else if (this.#parts.clock.monotonicMs() >= this.#notBeforeMs) this.#run().catch(this.#parts.fail)
+  }
+
+  async #run(): Promise<void> {
+    const { clock, report } = this.#parts
+    const { groupId, partition } = this.#source
+    this.#isWriting = true
+    const problem = await this.#writeBatch().catch(error => {
+      if (canWait(error) || this.#source.isRetired) return String(error.message)
+      throw error
+    })
+    if (problem !== null && problem !== this.problem && !this.#source.isRetired)
+      report(`dead letters of group ${groupId} for ${this.#topicName}-${partition.index} wait: ${problem}`)
+    this.problem = problem
+    this.#notBeforeMs = problem === null ? 0 : clock.monotonicMs() + retryMs
+    this.#isWriting = false
+    this.#source.settle()
+  }
+
+  async #writeBatch(): Promise<string | null> {
+    const { core, partition, config } = this.#source
+    if (config.deadLetters === null) return 'The group has no errors.deadletterqueue.topic.name.'
+    const target = await this.#target(config.deadLetters)
+    if (typeof target === 'string') return target
+    const letterBytesMax = Math.min(target.settings.maxMessageBytes, target.settings.segmentBytes) - batchHeaderBytes
+    const drafts: RecordDraft[] = []
+    const offsets: number[] = []
+    let bytes = 0
+    for (const letter of core.deadLetters(lettersPerBatch)) {
+      const record = config.deadLetters.copiesRecord ? await this.#original(letter) : null
+      if (typeof record === 'string') return `The record at offset ${letter.offset} cannot be read: ${record}.`
+      const copy = this.#draft(letter, record)
+      // A letter without the copy still names the record, and a retry needs no more.
+      const draft = bytesOf(copy) > letterBytesMax ? this.#draft(letter, null) : copy
+      bytes += bytesOf(draft)
+      if (drafts.length > 0 && bytes > Math.min(letterBytesMax, batchBytesMax)) break
+      drafts.push(draft)
+      offsets.push(letter.offset)
+    }
+    if (drafts.length === 0 || this.#source.isRetired) return null
+    const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionStore
+    const outcome = await this.#parts.append(target, targetPartition, drafts)
+    if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
+    core.deadLettersWritten(offsets)
+    return null
+  }
+
+  async #original({ offset }: DeadLetter): ReturnType<QueueReader['record']> {
+    const { reader } = this.#source
+    for (let attempt = 1; ; attempt++) {
+      const record = await reader.record(offset)
+      if (record !== 'late' || attempt === lateAttemptsMax) return record
+      await sleep(this.#parts.clock, lateAgainMs)
+    }
+  }
+
+  /** The topic for the letters, or why there is none. */
+  async #target({ topic: name, requiredPrefix, createsTopic }: DeadLetterConfig): Promise<Topic | string> {
+    const { storage } = this.#parts
+    if (name === this.#topicName) return `The dead-letter topic ${name} is the topic that the records come from.`
+    if (!name.startsWith(requiredPrefix))
+      return `The name ${name} does not start with ${requiredPrefix} (errors.deadletterqueue.topic.name.prefix).`
+    const mayCreate = createsTopic && storage.topicByName(name) === undefined
+    const notCreated = mayCreate ? await this.#parts.createTopic(name, { [enableConfig]: 'true' }) : null
+    const topic = storage.topicByName(name)
+    if (topic === undefined) return notCreated ?? `There is no topic ${name}.`
+    return topic.settings.takesDeadLetters && !topic.internal ? topic : `The topic ${name} lacks ${enableConfig}=true.`
+  }
+
+  #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {
+    const { groupId, partition } = this.#source
+    const own = record?.headers.filter(({ key }) => !key.startsWith(headerPrefix)) ?? []
+    const facts = {
+      topic: this.#topicName,
+      partition: partition.index,
+      offset,
+      group: groupId,
+      'delivery.count': deliveryCount,
+      message: causeTexts[cause],
+    }
+    return {
+      key: record?.key ?? null,
+      value: record?.value ?? null,
+      timestampMs: this.#parts.clock.nowMs(),
+      headers: [
+        ...own.map(({ key, value }) => [key, value] as const),
+        ...Object.entries(facts).map(([name, value]) => [headerPrefix + name, String(value)] as const),
+      ],
+    }
+  }
+}
+
+/** Null for a record that is no dead letter. */
+export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
+  const text = (name: string) => headers.findLast(({ key }) => key === headerPrefix + name)?.value?.toString() ?? ''
+  const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
+  if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
+  return { groupId, topic, partition: Number(partition), offset: Number(offset) }
+}
+
+/** At least what it takes in a batch. */
+function bytesOf({ key, value, headers = [] }: RecordDraft): number {
+  let bytes = recordOverheadBytes + Buffer.byteLength(key ?? '') + Buffer.byteLength(value ?? '')
+  for (const [name, content] of headers)
+    bytes += headerOverheadBytes + Buffer.byteLength(name) + Buffer.byteLength(content ?? '')
+  return bytes
+}

@@ -1,0 +1,96 @@
+/** Reaches the leaders of queues: this node's by a call, the others by a request. */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { type Failure, failure } from './api.ts'
+import { durableMsMax } from './led-queue.ts'
+import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
+import type { ReceiptLeader } from './receipt-leader.ts'
+
+export interface LeadersParts {
+  readonly storage: Storage
+  readonly local: ReceiptLeader
+  /** Null on a standalone node. */
+  readonly forwarder: Forwarder | null
+}
+
+type Request<A extends Api> = Body<A['request']>
+
+/** How long a leader may take beyond what it is allowed to wait. */
+const responseMs = 10_000
+const nobody = -1 as NodeId
+
+export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
+
+/** Each call goes to the leader of the first partition that it names, and resolves to null if that does not respond. */
+export class Leaders {
+  readonly #parts: LeadersParts
+
+  constructor(parts: LeadersParts) {
+    this.#parts = parts
+  }
+
+  async lock(request: Request<typeof lockApi>): Promise<LockResult | null> {
+    const leader = this.#remote(request.topicId, request.partitions[0])
+    if (leader === null) return this.#parts.local.lock(request)
+    const response = await this.#ask(leader, lockApi, request, responseMs)
+    return response === null ? null : unpackLock(response)
+  }
+
+  watch(request: Request<typeof watchApi>) {
+    const leader = this.#remote(request.topicId, request.partitions[0])
+    if (leader === null) return this.#parts.local.watch(request)
+    return this.#ask(leader, watchApi, request, request.waitMs + responseMs)
+  }
+
+  acknowledge(request: Request<typeof acknowledgeApi>) {
+    const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
+    if (leader === null) return this.#parts.local.acknowledge(request)
+    return this.#ask(leader, acknowledgeApi, request, durableMsMax + responseMs)
+  }
+
+  describe(request: Request<typeof describeApi>) {
+    const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
+    return leader === null ? this.#parts.local.describe(request) : this.#ask(leader, describeApi, request, responseMs)
+  }
+
+  retry(request: Request<typeof retryApi>) {
+    const leader = this.#remote(request.topicId, request.partition)
+    if (leader === null) return this.#parts.local.retry(request)
+    return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
+  }
+
+  /** Null if this node responds itself, also where it is to say that there is no leader. */
+  #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
+    const { storage, forwarder } = this.#parts
+    const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? nobody
+    const now = forwarder === null ? nobody : leader()
+    return now === nobody || now === storage.nodeId ? null : leader
+  }
+
+  async #ask<A extends Api>(leader: () => NodeId, api: A, body: Draft<A['request']>, waitMs: number) {
+    return (await this.#parts.forwarder?.ask({ api, body: () => body, leader, hasMoved: () => false, waitMs })) ?? null
+  }
+}
+
+/** Null for a response without an error. */
+export function failureIn(response: { readonly errorCode: number; readonly message: string } | null): Failure | null {
+  if (response === null) return leaderSilent
+  return response.errorCode === 0 ? null : failure(kafkaErrorName(response.errorCode), response.message)
+}
+
+/** The items of each leader, in their order, in lists of at most `countMax`. */
+export function byLeader<T>(topic: Topic, items: readonly T[], partitionOf: (item: T) => number, countMax: number): T[][] {
+  const lists: T[][] = []
+  const open = new Map<NodeId, T[]>()
+  for (const item of items) {
+    const leader = topic.partitions[partitionOf(item)]?.leader ?? nobody
+    const list = open.get(leader)
+    if (list !== undefined && list.length < countMax) list.push(item)
+    else open.set(leader, lists[lists.push([item]) - 1] as T[])
+  }
+  return lists
+}

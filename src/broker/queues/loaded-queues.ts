@@ -1,0 +1,295 @@
+/**
+ * The queues that this node has in memory. A queue is loaded when a request first needs it, and dropped when this node no longer leads
+ * its partition, when the coordinator has reset or deleted it, or when it is idle. One timer serves all of them.
+ */
+import type { Offset } from '../../base/ids.ts'
+import { Prng } from '../../base/prng.ts'
+import type { BrokerConfigs } from '../../config/configs.ts'
+import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-configs.ts'
+import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import { within } from '../../engine/api/deadline.ts'
+import { canWait } from '../../engine/api/faults.ts'
+import { groupConfigOf } from '../../engine/api/group-configs.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import { sleep, type Timer } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
+import type { Random } from '../../io/random.ts'
+import { type Failure, failure } from './api.ts'
+import { BatchCache } from './batch-cache.ts'
+import type { DeadLetterParts } from './dead-letters.ts'
+import { LedQueue, type QueueHost, searchMsMax } from './led-queue.ts'
+import { Rounds } from './rounds.ts'
+
+export interface LoadedQueuesParts extends DeadLetterParts {
+  readonly configs: BrokerConfigs
+  readonly random: Random
+  readonly compute: Compute
+  readonly store: QueueStore
+  /** For tests. Beyond it frontiers stand still. */
+  readonly memoryBytesMax?: number | undefined
+}
+
+/** Where a queue without state begins if the group has no `share.auto.offset.reset`. Null: it does not begin. */
+export type Beginning = 'earliest' | 'latest' | null
+
+interface Group {
+  readonly queues: Map<PartitionStore, LedQueue>
+  /** When the owner epochs are next compared with the coordinator's. */
+  checkAtMs: number
+}
+
+const memoryBytesMaxDefault = 256 << 20
+const queuesMax = 50_000
+const upkeepMs = 1_000
+const checkMs = 5_000
+const idleMs = 300_000
+const idleWhenFullMs = 10_000
+const flushMsMax = 2_000
+const never = Number.POSITIVE_INFINITY
+
+const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'The partition has no leader at the moment; try again.')
+const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queues in use already; try again later.`)
+
+export class LoadedQueues {
+  readonly #parts: LoadedQueuesParts
+  readonly #host: QueueHost
+  readonly #groups = new Map<string, Group>()
+  readonly #loading = new Map<string, Promise<LedQueue | Failure>>()
+  readonly #unsubscribers: readonly (() => void)[]
+  #count = 0
+  #prng: Prng | null = null
+  #timer: Timer | null = null
+  #timerMs = never
+  #upkeepAtMs = 0
+  #isStopping = false
+  #isClosed = false
+
+  constructor(parts: LoadedQueuesParts) {
+    const { storage, store, clock, compute, fail } = parts
+    this.#parts = parts
+    this.#host = {
+      ...parts,
+      // Seeded on first use, so that a node without queues draws no random numbers for them.
+      prng: () => (this.#prng ??= new Prng(parts.random.bytes(4).readUInt32BE())),
+      cache: new BatchCache(clock, compute),
+      rounds: new Rounds({ store, clock, fail }),
+      memory: { bytes: 0, bytesMax: parts.memoryBytesMax ?? memoryBytesMaxDefault },
+      configOf: groupId => this.configOf(groupId),
+      tickBy: atMs => this.#arm(atMs),
+      forget: queue => this.#forget(queue),
+    }
+    this.#unsubscribers = [
+      storage.onChange(() => this.#retireMoved()),
+      store.onFenced((groupId, queues) => this.#fence(groupId, queues)),
+    ]
+  }
+
+  get size(): number {
+    return this.#count
+  }
+
+  get memoryBytes(): number {
+    return this.#host.memory.bytes
+  }
+
+  configOf(groupId: string): ShareGroupConfig {
+    return groupConfigOf(this.#parts, groupId).share
+  }
+
+  /** The partition, if this node leads it. */
+  led({ topicId, partition: index }: QueueId): PartitionStore | Failure {
+    const { storage } = this.#parts
+    const topic = storage.topicById(topicId)
+    if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
+    const partition = topic.partitions[index]
+    if (partition === undefined)
+      return failure('UNKNOWN_TOPIC_OR_PARTITION', `The topic ${topic.name} has no partition ${index}.`)
+    return partition.leader === storage.nodeId && !this.#isClosed ? partition : notLeader
+  }
+
+  /** The queue if it is loaded: no other has locks. */
+  find(groupId: string, partition: PartitionStore): LedQueue | undefined {
+    const queue = this.#groups.get(groupId)?.queues.get(partition)
+    if (queue !== undefined && !this.#isStillLed(queue)) queue.retire()
+    return queue?.isRetired === false ? queue : undefined
+  }
+
+  of(groupId: string): Iterable<LedQueue> {
+    return this.#groups.get(groupId)?.queues.values() ?? []
+  }
+
+  /** A queue that may give out records; at once if it is loaded. OFFSET_NOT_AVAILABLE for one that does not begin. */
+  open(groupId: string, id: QueueId, beginning: Beginning): LedQueue | Failure | Promise<LedQueue | Failure> {
+    const partition = this.led(id)
+    if ('error' in partition) return partition
+    // Without a lease, another node may lead already and give out the same records.
+    const isCurrent = partition.isReady && (this.#parts.storage.isLeased || partition.isIrreplaceable)
+    if (!isCurrent || this.#isStopping) return notLeader
+    const queue = this.find(groupId, partition)
+    queue?.use()
+    return queue ?? this.#loadOnce(groupId, partition, beginning)
+  }
+
+  /** The offset at which a queue without state would begin now. */
+  async startOf(groupId: string, partition: PartitionStore, beginning: 'earliest' | 'latest'): Promise<Offset> {
+    const reset = this.#resetOf(groupId, beginning)
+    if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
+    // Taken first: records that arrive during the search must not be passed over.
+    const end = partition.highWatermark
+    return (await partition.findByTime(Math.max(this.#parts.clock.nowMs() - reset.durationMs, 0)))?.offset ?? end
+  }
+
+  /** Gives out no more records, and stores what was acknowledged. Acknowledgements are still taken. */
+  async handOver(): Promise<void> {
+    this.#isStopping = true
+    if (this.#host.rounds.isBusy) await within(this.#parts.clock, flushMsMax, this.#host.rounds.flushed())
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    for (const unsubscribe of this.#unsubscribers) unsubscribe()
+    this.#timer?.cancel()
+    for (const queue of this.#all()) queue.retire()
+    await this.handOver()
+    this.#host.rounds.close()
+  }
+
+  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<LedQueue | Failure> {
+    const { topicId, index } = partition
+    const key = `${topicId} ${index} ${groupId}`
+    const other = this.#loading.get(key)
+    if (other !== undefined) {
+      const outcome = await other
+      const didNotBegin = 'error' in outcome && outcome.error === 'OFFSET_NOT_AVAILABLE' && beginning !== null
+      return didNotBegin ? this.open(groupId, { topicId, partition: index }, beginning) : outcome
+    }
+    if (this.#count + this.#loading.size >= queuesMax) return crowded
+    const loading = this.#load(groupId, partition, beginning).finally(() => this.#loading.delete(key))
+    this.#loading.set(key, loading)
+    return loading
+  }
+
+  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<LedQueue | Failure> {
+    const { store, storage, clock } = this.#parts
+    const { topicId, index, leaderEpoch } = partition
+    const load = (start: Offset | null) => store.load(groupId, { topicId, partition: index, leaderEpoch, start })
+    // A search by time may need the object store, so it is made only for a queue that is new.
+    const mayBeStored = beginning === null || this.#resetOf(groupId, beginning).to === 'duration'
+    let loaded = mayBeStored ? await load(null) : null
+    if (beginning !== null && (loaded === null || loaded.error === 'OFFSET_NOT_AVAILABLE')) {
+      const start = await this.startOf(groupId, partition, beginning).catch(error => {
+        if (canWait(error)) return null
+        throw error
+      })
+      if (start === null) return failure('KAFKA_STORAGE_ERROR', "The queue's start offset was not found; try again.")
+      loaded = await load(start)
+    }
+    const topic = storage.topicById(topicId)
+    const isLed = this.#isStillLed({ partition, leaderEpoch }) && !this.#isClosed
+    if (loaded === null || topic === undefined || !isLed || loaded.error === 'FENCED_LEADER_EPOCH') return notLeader
+    if (loaded.error !== 'NONE')
+      return failure(loaded.error, loaded.message ?? `The state of group ${groupId} was not loaded: ${loaded.error}.`)
+    const queue = new LedQueue(this.#host, groupId, topic, partition, loaded)
+    const group = this.#groups.get(groupId) ?? { queues: new Map(), checkAtMs: clock.monotonicMs() + checkMs }
+    this.#groups.set(groupId, group)
+    group.queues.set(partition, queue)
+    if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
+    this.#arm(this.#upkeepAtMs)
+    queue.settle()
+    // The core sorts a large state in steps, and until then it does not know what is ready.
+    const untilMs = clock.monotonicMs() + searchMsMax
+    while (!queue.isRetired && queue.core.nextTickInMs() === 0 && clock.monotonicMs() < untilMs) await sleep(clock, 1)
+    return queue
+  }
+
+  #resetOf(groupId: string, beginning: 'earliest' | 'latest'): ShareOffsetReset {
+    const isSet = this.#parts.storage.groupConfigs.overrides(groupId).has('share.auto.offset.reset')
+    return isSet ? this.configOf(groupId).offsetReset : { to: beginning }
+  }
+
+  #isStillLed({ partition, leaderEpoch }: { partition: PartitionStore; leaderEpoch: number }): boolean {
+    const { storage } = this.#parts
+    const isLed = partition.leader === storage.nodeId && partition.leaderEpoch === leaderEpoch
+    return isLed && storage.topicById(partition.topicId) !== undefined
+  }
+
+  #retireMoved(): void {
+    for (const queue of this.#all()) if (!this.#isStillLed(queue)) queue.retire()
+  }
+
+  #fence(groupId: string, fenced: readonly FencedQueue[]): void {
+    for (const { topicId, partition: index, ownerEpoch } of fenced) {
+      const partition = this.#parts.storage.topicById(topicId)?.partitions[index]
+      const queue = partition === undefined ? undefined : this.find(groupId, partition)
+      if (queue !== undefined && queue.ownerEpoch < ownerEpoch) queue.refused()
+    }
+  }
+
+  /** The notice of a reset can be lost, and a queue that writes nothing would never learn of it. */
+  async #checkOwnership(groupId: string, group: Group): Promise<void> {
+    const asked = [...group.queues.values()]
+    group.checkAtMs = never
+    const { error, queues } = await this.#parts.store.summaries(groupId)
+    group.checkAtMs = this.#parts.clock.monotonicMs() + checkMs
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return
+    const epochs = new Map(queues.map(one => [`${one.topicId} ${one.partition}`, one.ownerEpoch]))
+    for (const queue of asked) {
+      const epoch = epochs.get(`${queue.partition.topicId} ${queue.partition.index}`) ?? never
+      if (epoch > queue.ownerEpoch) queue.refused()
+    }
+  }
+
+  #forget({ groupId, partition }: LedQueue): void {
+    const group = this.#groups.get(groupId)
+    if (group?.queues.delete(partition) === true) this.#count--
+    if (group?.queues.size === 0) this.#groups.delete(groupId)
+  }
+
+  #all(): LedQueue[] {
+    return [...this.#groups.values()].flatMap(({ queues }) => [...queues.values()])
+  }
+
+  #arm(atMs: number): void {
+    if (atMs >= this.#timerMs || this.#isClosed) return
+    const { clock, fail } = this.#parts
+    this.#timer?.cancel()
+    this.#timerMs = atMs
+    this.#timer = clock.setTimer(Math.max(atMs - clock.monotonicMs(), 0), () => {
+      try {
+        this.#ring()
+      } catch (error) {
+        fail(error)
+      }
+    })
+  }
+
+  #ring(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const isUpkeep = nowMs >= this.#upkeepAtMs
+    if (isUpkeep) this.#upkeep(nowMs)
+    let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#upkeepAtMs : never
+    // Nothing is armed until all have had their tick.
+    this.#timerMs = Number.NEGATIVE_INFINITY
+    for (const { queues } of this.#groups.values()) {
+      for (const queue of queues.values()) {
+        // The upkeep also notices changed configs, retention, freed memory and a wall clock that jumped.
+        if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
+        nextMs = Math.min(nextMs, queue.tickAtMs)
+      }
+    }
+    this.#timerMs = never
+    this.#arm(nextMs)
+  }
+
+  #upkeep(nowMs: number): void {
+    const { cache, memory } = this.#host
+    this.#upkeepAtMs = nowMs + upkeepMs
+    cache.trim()
+    const isFull = memory.bytes > memory.bytesMax || this.#count >= queuesMax
+    const unusedSinceMs = nowMs - (isFull ? idleWhenFullMs : idleMs)
+    for (const queue of this.#all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
+    for (const [groupId, group] of this.#groups)
+      if (group.checkAtMs <= nowMs) this.#checkOwnership(groupId, group).catch(this.#parts.fail)
+  }
+}

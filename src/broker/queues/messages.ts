@@ -1,0 +1,215 @@
+/** The requests with which any node uses the queues at a partition leader, and the receipts that name their locks. */
+import type { Offset } from '../../base/ids.ts'
+import { flattenRope, ropeOf } from '../../base/rope.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import {
+  array,
+  type Body,
+  bool,
+  float64,
+  int8,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableBytes,
+  nullableString,
+  string,
+  struct,
+  uuid,
+} from '../../wire/messages/schema.ts'
+import { WireReader } from '../../wire/reader.ts'
+import type { RecordHeader } from '../../wire/records.ts'
+import { WireWriter } from '../../wire/writer.ts'
+import { acknowledgementTypes, type TakenRecord } from './api.ts'
+
+/** Of records or acknowledgements in one request; a message may have 65,536 elements. */
+export const itemsMax = 10_000
+
+const queues = { groupId: string, topicId: uuid }
+const outcome = { errorCode: int16, message: string }
+
+/** Locks records for several takes, and never waits for new ones. It begins with the first of the partitions. */
+export const lockApi = peerApi(
+  'LockQueueRecords',
+  message({
+    name: 'LockQueueRecordsRequest',
+    ...peerTable('lockQueueRecords'),
+    body: { ...queues, partitions: array(int32), takes: array(struct({ recordsMax: int32, bytesMax: int32 })) },
+  }),
+  message({
+    name: 'LockQueueRecordsResponse',
+    ...peerTable('lockQueueRecords'),
+    body: {
+      /** Of a partition that could not be used; the others may have given records. */
+      ...outcome,
+      /** No partition has a record left to give out. */
+      isDrained: bool,
+      /** The first takes of the request, each with at least one record. */
+      takes: array(
+        struct({
+          records: array(
+            struct({
+              partition: int32,
+              offset: int64,
+              timestampMs: float64,
+              deliveryCount: int32,
+              lockMs: int32,
+              receipt: string,
+              key: nullableBytes,
+              value: nullableBytes,
+              /** See `packHeaders`. */
+              headers: nullableBytes,
+            }),
+          ),
+        }),
+      ),
+    },
+  }),
+)
+
+/** Responds when one of the partitions has records, or after the wait. It locks nothing. */
+export const watchApi = peerApi(
+  'WatchQueues',
+  message({
+    name: 'WatchQueuesRequest',
+    ...peerTable('watchQueues'),
+    body: { ...queues, partitions: array(int32), waitMs: int32 },
+  }),
+  message({ name: 'WatchQueuesResponse', ...peerTable('watchQueues'), body: outcome }),
+)
+
+/** By their numbers in a request. */
+export const receiptActions = [...acknowledgementTypes, 'giveBack'] as const
+
+/** Responds when all are durable. A delay of -1 is none. */
+export const acknowledgeApi = peerApi(
+  'AcknowledgeReceipts',
+  message({
+    name: 'AcknowledgeReceiptsRequest',
+    ...peerTable('acknowledgeReceipts'),
+    body: {
+      ...queues,
+      receipts: array(
+        struct({ partition: int32, offset: int64, ownerEpoch: int64, lockId: int64, action: int8, delayMs: int64 }),
+      ),
+    },
+  }),
+  message({
+    name: 'AcknowledgeReceiptsResponse',
+    ...peerTable('acknowledgeReceipts'),
+    body: { ...outcome, lockMs: int32, errorCodes: array(int16) },
+  }),
+)
+
+/** A queue that is not stored is described as the first take would find it. An age of -1 is unknown. */
+export const describeApi = peerApi(
+  'DescribeQueues',
+  message({
+    name: 'DescribeQueuesRequest',
+    ...peerTable('describeQueues'),
+    body: { ...queues, partitions: array(struct({ partition: int32, isStored: bool })) },
+  }),
+  message({
+    name: 'DescribeQueuesResponse',
+    ...peerTable('describeQueues'),
+    body: {
+      ...outcome,
+      partitions: array(
+        struct({
+          ...outcome,
+          startOffset: int64,
+          endOffset: int64,
+          ready: int64,
+          locked: int64,
+          delayed: int64,
+          blocked: int64,
+          dead: int64,
+          expired: int64,
+          oldestAgeMs: int64,
+          deadLettersWaiting: int64,
+          deadLetterProblem: nullableString,
+          badDelayHeaders: int64,
+        }),
+      ),
+    },
+  }),
+)
+
+/** Makes finished offsets unfinished again, durably. */
+export const retryApi = peerApi(
+  'RetryQueueRecords',
+  message({
+    name: 'RetryQueueRecordsRequest',
+    ...peerTable('retryQueueRecords'),
+    body: { ...queues, partition: int32, offsets: array(int64) },
+  }),
+  message({ name: 'RetryQueueRecordsResponse', ...peerTable('retryQueueRecords'), body: { ...outcome, retried: int32 } }),
+)
+
+type SentLock = Body<(typeof lockApi)['response']>
+
+/** A response to `lockApi` as both ends use it. */
+export interface LockResult extends Omit<SentLock, 'takes'> {
+  readonly takes: readonly (readonly TakenRecord[])[]
+}
+
+export function packLock({ takes, ...rest }: LockResult): SentLock {
+  const pack = (record: TakenRecord) => ({ ...record, headers: packHeaders(record.headers) })
+  return { ...rest, takes: takes.map(records => ({ records: records.map(pack) })) }
+}
+
+export function unpackLock({ takes, ...rest }: SentLock): LockResult {
+  return {
+    ...rest,
+    takes: takes.map(({ records }) =>
+      records.map(record => ({ ...record, offset: record.offset as Offset, headers: unpackHeaders(record.headers) })),
+    ),
+  }
+}
+
+/** Lengths and bytes, key and value in turn. A record may have more headers, and longer keys, than a message may have elements and strings. */
+function packHeaders(headers: readonly RecordHeader[]): Buffer | null {
+  if (headers.length === 0) return null
+  const to = new WireWriter()
+  for (const bytes of headers.flatMap(({ key, value }) => [Buffer.from(key), value])) {
+    to.varint(bytes?.length ?? -1)
+    if (bytes !== null) to.bytes(bytes)
+  }
+  return flattenRope(to.finish())
+}
+
+function unpackHeaders(packed: Buffer | null): RecordHeader[] {
+  const headers: RecordHeader[] = []
+  if (packed === null) return headers
+  const from = new WireReader(ropeOf(packed))
+  while (from.remaining > 0) {
+    const key = from.bytes(from.varint()).toString()
+    const length = from.varint()
+    headers.push({ key, value: length < 0 ? null : from.bytes(length) })
+  }
+  return headers
+}
+
+export interface Receipt {
+  readonly partition: number
+  readonly offset: number
+  readonly ownerEpoch: number
+  readonly lockId: number
+}
+
+export const formatReceipt = ({ partition, offset, ownerEpoch, lockId }: Receipt): string =>
+  `${partition}-${offset}-${ownerEpoch}-${lockId}`
+
+/** Null for a text that is no receipt. */
+export function parseReceipt(text: string): Receipt | null {
+  const match = /^(\d{1,9})-(\d{1,16})-(\d{1,16})-(\d{1,16})$/.exec(text)
+  if (match === null) return null
+  const [partition, offset, ownerEpoch, lockId] = [+match[1]!, +match[2]!, +match[3]!, +match[4]!]
+  return Math.max(offset, ownerEpoch, lockId) < Number.MAX_SAFE_INTEGER ? { partition, offset, ownerEpoch, lockId } : null
+}
+
+/** An item of a request of `acknowledgeApi`, for a record that a leader has given out. */
+export function withAction({ receipt }: TakenRecord, action: (typeof receiptActions)[number]) {
+  return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1 }
+}

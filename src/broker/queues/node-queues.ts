@@ -1,0 +1,126 @@
+/** Everything about queues in one node, put together for the broker. docs/internals/queues.md has the overview. */
+import { TidelogError } from '../../base/errors.ts'
+import type { TopicId } from '../../base/ids.ts'
+import { isFatal, isUndecided } from '../../engine/api/faults.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
+import type { LeaderQueues } from './leader-api.ts'
+import { byLeader, Leaders } from './leaders.ts'
+import { LoadedQueues, type LoadedQueuesParts } from './loaded-queues.ts'
+import { itemsMax, withAction } from './messages.ts'
+import { ReceiptLeader } from './receipt-leader.ts'
+import { type QueueCaller, QueueService, type QueueServiceParts } from './service.ts'
+import { ShareLeader } from './share-leader.ts'
+import { type PooledTake, TakePool } from './take-pool.ts'
+
+export interface NodeQueuesParts extends Omit<LoadedQueuesParts, 'fail'> {
+  /** Null on a standalone node. */
+  readonly forwarder: Forwarder | null
+  /** Told of a mistake of the program; the caller gets UNKNOWN_SERVER_ERROR. */
+  readonly onFault: (error: unknown) => void
+  readonly onFatal: (error: unknown) => void
+}
+
+const waitingTakesMax = 100_000
+/** Pools without takes are kept up to this many, because they know which leaders are watched. */
+const poolsKept = 1_000
+
+const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
+const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes wait at this node already; try again.`)
+
+export class NodeQueues {
+  readonly loaded: LoadedQueues
+  /** For ShareFetch and ShareAcknowledge. */
+  readonly share: LeaderQueues
+  /** For the requests of other nodes. */
+  readonly receipts: ReceiptLeader
+  readonly #parts: NodeQueuesParts
+  readonly #service: QueueServiceParts
+  readonly #pools = new Map<string, TakePool>()
+  readonly #unsubscribe: () => void
+  #sweepAtSize = poolsKept
+  #waiting = 0
+  #isClosed = false
+
+  constructor(parts: NodeQueuesParts) {
+    const { storage, store, clock, forwarder } = parts
+    this.#parts = parts
+    this.loaded = new LoadedQueues({ ...parts, fail: error => this.#report(error) })
+    this.share = new ShareLeader(this.loaded, clock)
+    this.receipts = new ReceiptLeader(this.loaded, clock)
+    this.#service = {
+      storage,
+      store,
+      leaders: new Leaders({ storage, forwarder, local: this.receipts }),
+      configOf: groupId => this.loaded.configOf(groupId),
+      take: (...take) => this.#take(...take),
+      giveBack: (...records) => this.#giveBack(...records),
+      failed: error => {
+        const failed = this.#report(error)
+        if (isFatal(error)) throw error
+        return failed
+      },
+    }
+    this.#unsubscribe = storage.onChange(() => {
+      for (const pool of this.#pools.values()) pool.schedule()
+    })
+  }
+
+  serviceFor(caller: QueueCaller): Queues {
+    return new QueueService(this.#service, caller)
+  }
+
+  /** Before other nodes take over this one's partitions and groups. */
+  handOver(): Promise<void> {
+    return this.loaded.handOver()
+  }
+
+  /** Ends the takes that wait, and stores what was acknowledged. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#unsubscribe()
+    for (const pool of this.#pools.values()) pool.endAll(stopping)
+    await this.loaded.close()
+  }
+
+  async #take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure> {
+    if (this.#isClosed) return stopping
+    if (this.#waiting >= waitingTakesMax) return crowded
+    this.#waiting++
+    const result = await this.#poolOf(groupId, topicId).take(take)
+    this.#waiting--
+    return result
+  }
+
+  #poolOf(groupId: string, topicId: TopicId): TakePool {
+    const key = `${topicId} ${groupId}`
+    const known = this.#pools.get(key)
+    if (known !== undefined) return known
+    if (this.#pools.size >= this.#sweepAtSize) {
+      for (const [other, { size }] of this.#pools) if (size === 0) this.#pools.delete(other)
+      this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
+    }
+    const parts = { ...this.#service, clock: this.#parts.clock, failed: (error: unknown) => this.#report(error) }
+    const pool = new TakePool(parts, groupId, topicId)
+    this.#pools.set(key, pool)
+    return pool
+  }
+
+  /** If this fails, the locks end in their own time. */
+  #giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void {
+    const topic = this.#parts.storage.topicById(topicId)
+    if (topic === undefined) return
+    const all = records.map(record => withAction(record, 'giveBack'))
+    for (const receipts of byLeader(topic, all, ({ partition }) => partition, itemsMax))
+      this.#service.leaders.acknowledge({ groupId, topicId, receipts }).catch(error => this.#report(error))
+  }
+
+  /** Passes on what was thrown, and returns what a caller is told of it. */
+  #report(error: unknown): Failure {
+    if (error instanceof TidelogError && error.code === 'CLOSED') return stopping
+    if (isUndecided(error)) return failure('REQUEST_TIMED_OUT', error.message)
+    if (isFatal(error)) this.#parts.onFatal(error)
+    else this.#parts.onFault(error)
+    return failure('UNKNOWN_SERVER_ERROR', 'The queue request failed.')
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * One batch of a partition as a queue uses it. It stays opaque until its records are needed. Opening it finds where each record lies,
+ * so that one record can be decoded or sent without the others.
+ */
+import { advance, type Offset } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { RecordWalk } from '../../log/compaction/record-walk.ts'
+import { sealBatch } from '../../wire/build-batch.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
+import { type BatchHeader, batchHeaderBytes, batchPrefixBytes, codecOfBatch } from '../../wire/record-batch.ts'
+import { type KafkaRecord, readRecords } from '../../wire/records.ts'
+
+interface Opened {
+  /** The records, decompressed. */
+  readonly body: Buffer
+  /** Ascending. */
+  readonly offsetDeltas: readonly number[]
+  /** Where each record begins in `body`, and where the last one ends. */
+  readonly starts: readonly number[]
+  /** The header of a batch with one of these records. */
+  readonly ofOne: BatchHeader
+}
+
+export class QueueBatch {
+  readonly header: BatchHeader
+  readonly bytes: Buffer
+  readonly first: Offset
+  readonly end: Offset
+  #opened: Opened | 'corrupt' | null = null
+
+  constructor(header: BatchHeader, bytes: Buffer) {
+    this.header = header
+    this.bytes = bytes
+    this.first = header.baseOffset
+    this.end = advance(header.baseOffset, header.lastOffsetDelta + 1)
+  }
+
+  get isCompressed(): boolean {
+    return codecOfBatch(this.header) !== 'none'
+  }
+
+  /** Compaction has removed some of its records. */
+  get isSparse(): boolean {
+    return this.header.recordCount < this.end - this.first
+  }
+
+  /** Whether its records can be used without waiting for the compute worker. */
+  get isAtHand(): boolean {
+    return this.#opened !== null || !this.isCompressed
+  }
+
+  /** Resolves to the bytes that it holds in addition from now on. Rejects if the compute worker is overloaded. */
+  async decompress(compute: Compute): Promise<number> {
+    const codec = codecOfBatch(this.header)
+    try {
+      if (codec === null) throw new ProtocolError('the codec is unknown')
+      const body = await compute.decompress(codec, ropeOf(this.bytes.subarray(batchHeaderBytes)), unfoldedBytesMax)
+      if (this.#opened !== null) return 0
+      this.#opened = open(this.header, body)
+      return body.length
+    } catch (error) {
+      if (!(error instanceof ProtocolError || neverUnfolds(error))) throw error
+      this.#opened = 'corrupt'
+      return 0
+    }
+  }
+
+  /** The offsets that have a record; null if the batch does not decode. */
+  offsets(): Offset[] | null {
+    return this.#records()?.offsetDeltas.map(delta => advance(this.first, delta)) ?? null
+  }
+
+  /** In memory of its own, unless `isView`. Null if there is none at the offset, or it does not decode. */
+  record(offset: number, isView = false): KafkaRecord | null {
+    const opened = this.#records()
+    if (opened === null) return null
+    const place = this.#placeOf(opened, offset)
+    if (opened.offsetDeltas[place] !== offset - this.first) return null
+    const bytes = opened.body.subarray(opened.starts[place], opened.starts[place + 1])
+    try {
+      return readRecords(opened.ofOne, ropeOf(isView ? bytes : Buffer.from(bytes)))[0] ?? null
+    } catch (error) {
+      if (error instanceof ProtocolError) return null
+      throw error
+    }
+  }
+
+  /** The end of the offsets from `from` on whose records fit into `bytesMax`; at least one does. */
+  endWithin(from: number, bytesMax: number): number {
+    const opened = this.#records()
+    if (opened === null) return this.end
+    const { starts, offsetDeltas } = opened
+    const place = this.#placeOf(opened, from)
+    const limit = (starts[place] as number) + bytesMax
+    const behind = Math.max(firstWhere(starts, start => start > limit) - 1, place + 1)
+    return behind >= offsetDeltas.length ? this.end : this.first + (offsetDeltas[behind] as number)
+  }
+
+  /** Of the records in `[from, to)`, decompressed. */
+  bytesIn(from: number, to: number): number {
+    const opened = this.#records()
+    if (opened === null) return 0
+    return (opened.starts[this.#placeOf(opened, to)] as number) - (opened.starts[this.#placeOf(opened, from)] as number)
+  }
+
+  /** A batch with the records in `[from, to)`. A compressed one stays whole: it is smaller so, as a rule, and costs no work. */
+  cut(from: number, to: number): Buffer {
+    const opened = this.isCompressed || (from <= this.first && to >= this.end) ? null : this.#records()
+    if (opened === null) return this.bytes
+    const place = this.#placeOf(opened, from)
+    const behind = this.#placeOf(opened, to)
+    if (behind <= place) return this.bytes
+    const records = opened.body.subarray(opened.starts[place], opened.starts[behind])
+    const batch = Buffer.concat([this.bytes.subarray(0, batchHeaderBytes), records])
+    batch.writeInt32BE(batch.length - batchPrefixBytes, 8)
+    batch.writeInt32BE(opened.offsetDeltas[behind - 1] as number, 23)
+    batch.writeInt32BE(behind - place, 57)
+    return sealBatch(batch)
+  }
+
+  #records(): Opened | null {
+    if (!this.isCompressed) this.#opened ??= open(this.header, this.bytes.subarray(batchHeaderBytes))
+    return this.#opened === 'corrupt' ? null : this.#opened
+  }
+
+  /** Of the first record at or behind the offset. */
+  #placeOf({ offsetDeltas }: Opened, offset: number): number {
+    const delta = offset - this.first
+    return offsetDeltas[delta] === delta ? delta : firstWhere(offsetDeltas, one => one >= delta)
+  }
+}
+
+/** Brokers store batches without looking inside, so a producer may have sent anything. */
+function open(header: BatchHeader, body: Buffer): Opened | 'corrupt' {
+  const offsetDeltas: number[] = []
+  const starts = [0]
+  const walk = new RecordWalk(body)
+  try {
+    for (let last = -1; !walk.isOver; last = walk.offsetDelta) {
+      walk.next()
+      if (!(walk.offsetDelta > last && walk.offsetDelta <= header.lastOffsetDelta)) return 'corrupt'
+      offsetDeltas.push(walk.offsetDelta)
+      starts.push(walk.end)
+    }
+  } catch (error) {
+    if (error instanceof ProtocolError) return 'corrupt'
+    throw error
+  }
+  if (offsetDeltas.length !== header.recordCount) return 'corrupt'
+  return { body, offsetDeltas, starts, ofOne: { ...header, recordCount: 1 } }
+}
+
+/** Binary search: the index of the first item for which the test holds, as it does for all later ones. */
+export function firstWhere<T>(items: readonly T[], holds: (item: T) => boolean): number {
+  let low = 0
+  for (let high = items.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (holds(items[middle] as T)) high = middle
+    else low = middle + 1
+  }
+  return low
+}

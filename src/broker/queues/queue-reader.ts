@@ -1,0 +1,197 @@
+/**
+ * Reads a partition for one queue: tells the core which records exist, and finds the batches of those that it can give out. Offsets are
+ * read when a consumer wants records, and again when they are redelivered; never while they wait.
+ */
+import { isWorthARetry } from '../../engine/api/faults.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import { keyHash } from '../../queues/key-order.ts'
+import type { Queue } from '../../queues/queue.ts'
+import type { Found, Range } from '../../queues/types.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
+import type { QueueBatch } from './queue-batch.ts'
+
+/** Its value is a time in ms since 1970, in decimal digits. */
+export const delayHeader = 'tidelog-deliver-after'
+
+export interface Wanted {
+  readonly recordsMax: number
+  readonly bytesMax: number
+  /** The first batch or record comes however large it is. */
+  readonly minOne: boolean
+  /** `records`: they will be decoded here. `batches`: the last batch is locked to its end. `cut batches`: it is not. */
+  readonly as: 'records' | 'batches' | 'cut batches'
+}
+
+/** Offsets of one batch that may be locked. */
+export interface Piece extends Range {
+  readonly batch: QueueBatch
+}
+
+export interface QueueReaderParts {
+  readonly core: Queue
+  readonly partition: PartitionStore
+  readonly cache: BatchCache
+  readonly clock: Clock
+}
+
+/** After so many records, other work gets the event loop. */
+const recordsPerStep = 4_000
+const readBytesMin = 32 << 10
+const readBytesMax = 1 << 20
+const recordBytesGuess = 256
+
+export class QueueReader {
+  readonly #parts: QueueReaderParts
+  isCommitted = false
+  hasDelays = false
+  badDelayHeaders = 0
+  /** Offsets are read again for their keys; a bad header counts once. */
+  #countedTo = 0
+
+  constructor(parts: QueueReaderParts) {
+    this.#parts = parts
+  }
+
+  /** Nothing from here on may be given out. */
+  get end(): number {
+    const { partition } = this.#parts
+    return this.isCommitted ? (partition.lastStableOffset ?? partition.logStartOffset) : partition.highWatermark
+  }
+
+  /** Reads on until so many records are ready, all is read, or one step's work is done. */
+  async scan(recordsWanted: number): Promise<ReadMiss | null> {
+    const { core, clock } = this.#parts
+    let work = 0
+    for (let from = core.scanFrom(); from !== null && from < this.end; from = core.scanFrom()) {
+      const missing = recordsWanted - countOf(core.readyRanges(recordsWanted))
+      if (missing <= 0) break
+      if (work >= recordsPerStep) {
+        await sleep(clock, 0)
+        break
+      }
+      // Where nothing came of what was read, as among delayed records, the reads grow.
+      const count = Math.min(Math.max(missing, work), recordsPerStep)
+      const range = this.#cached(from) ?? (await this.#read(from, count))
+      if (typeof range === 'string') return range
+      const told = await this.#tell(range, from, count)
+      if (typeof told === 'string') return told
+      work += told
+    }
+    return null
+  }
+
+  /** The batches of the first ready records, as far as they are wanted. A miss is returned only if there are none before it. */
+  async pieces({ recordsMax, bytesMax, minOne, as }: Wanted): Promise<readonly Piece[] | ReadMiss> {
+    const pieces: Piece[] = []
+    const or = (miss: ReadMiss) => (pieces.length > 0 ? pieces : miss)
+    const { end } = this
+    let bytesLeft = bytesMax
+    let from = 0
+    for (const ready of this.#parts.core.readyRanges(recordsMax)) {
+      const to = Math.min(ready.to, end)
+      for (from = Math.max(from, ready.from); from < to; ) {
+        const range = this.#cached(from) ?? (await this.#read(from, to - from))
+        if (typeof range === 'string') return or(range)
+        const batch = batchFrom(range, from)
+        const isInGap = batch === undefined || batch.first > from
+        if (isInGap || batch.isSparse) {
+          // The record may be gone since the core learned of it.
+          const told = await this.#tell(range, from, 1)
+          if (typeof told === 'string') return or(told)
+        }
+        if (isInGap) {
+          from = Math.min(batch?.first ?? range.to, range.to)
+          continue
+        }
+        const miss = as === 'records' && !batch.isAtHand ? await this.#decompress(range, batch) : null
+        if (miss !== null) return or(miss)
+        const piece = as === 'records' ? { from, to: Math.min(to, batch.endWithin(from, bytesLeft)), batch } : wholly(batch, from)
+        bytesLeft -= as === 'records' ? batch.bytesIn(from, piece.to) : batch.bytes.length
+        if (bytesLeft < 0 && (pieces.length > 0 || !minOne)) return pieces
+        pieces.push(piece)
+        if (bytesLeft <= 0) return pieces
+        from = piece.to
+      }
+    }
+    return pieces
+  }
+
+  /** Null if the record is deleted, or does not decode. */
+  async record(offset: number): Promise<KafkaRecord | null | ReadMiss> {
+    if (offset < this.#parts.partition.logStartOffset) return null
+    const range = this.#cached(offset) ?? (await this.#read(offset, 1))
+    if (typeof range === 'string') return range
+    const batch = batchFrom(range, offset)
+    if (batch === undefined || batch.first > offset) return null
+    return (batch.isAtHand ? null : await this.#decompress(range, batch)) ?? batch.record(offset)
+  }
+
+  /** Tells the core what lies at `from` and behind it, up to the end of a batch. Resolves to a measure of the work. */
+  async #tell(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
+    const { core } = this.#parts
+    const opened = core.opensBatches
+    const found: Found[] = []
+    let to = from
+    let count = 0
+    while (to < range.to && count < recordsWanted) {
+      const batch = batchFrom(range, to)
+      to = Math.min(batch?.end ?? range.to, range.to)
+      if (batch === undefined) break
+      const isOpened = opened || batch.isSparse
+      const miss = isOpened && !batch.isAtHand ? await this.#decompress(range, batch) : null
+      if (miss !== null) return miss
+      const offsets = isOpened ? batch.offsets() : null
+      count += offsets?.length ?? Math.min(batch.header.recordCount, recordsWanted)
+      // A batch that does not decode is delivered like any other, and fails there.
+      if (offsets === null) found.push({ from: batch.first, to: batch.end })
+      else for (const offset of offsets) if (offset >= from) found.push(this.#found(offset, opened ? batch : null))
+    }
+    // Delays or key order were turned on while a batch was decompressed: the caller reads again.
+    if (opened || !core.opensBatches) core.read({ from, to, found, opened })
+    return Math.max(count, 1)
+  }
+
+  #found(offset: number, batch: QueueBatch | null): Found {
+    const record = batch?.record(offset, true) ?? null
+    if (record === null) return { from: offset, to: offset + 1 }
+    return { from: offset, to: offset + 1, dueMs: this.#dueMs(record), key: record.key === null ? null : keyHash(record.key) }
+  }
+
+  #dueMs({ offset, headers }: KafkaRecord): number {
+    const header = this.hasDelays ? headers.findLast(({ key }) => key === delayHeader) : undefined
+    if (header === undefined) return 0
+    const text = header.value?.toString('latin1', 0, 32).trim() ?? ''
+    if (/^\d{1,15}$/.test(text)) return Number(text)
+    if (offset >= this.#countedTo) this.badDelayHeaders++
+    this.#countedTo = Math.max(this.#countedTo, offset + 1)
+    return 0
+  }
+
+  #cached(offset: number): BatchRange | null {
+    return this.#parts.cache.find(this.#parts.partition, this.isCommitted, offset)
+  }
+
+  #read(offset: number, records: number): Promise<BatchRange | ReadMiss> {
+    const bytes = Math.min(Math.max(records * recordBytesGuess, readBytesMin), readBytesMax)
+    return this.#parts.cache.read(this.#parts.partition, this.isCommitted, offset, bytes).catch(asMiss)
+  }
+
+  #decompress(range: BatchRange, batch: QueueBatch): Promise<ReadMiss | null> {
+    return this.#parts.cache.decompress(range, batch).then(() => null, asMiss)
+  }
+}
+
+const wholly = (batch: QueueBatch, from: number): Piece => ({ from, to: batch.end, batch })
+
+function asMiss(error: unknown): ReadMiss {
+  if (isWorthARetry(error)) return 'KAFKA_STORAGE_ERROR'
+  throw error
+}
+
+function countOf(ranges: readonly Range[]): number {
+  let count = 0
+  for (const { from, to } of ranges) count += to - from
+  return count
+}

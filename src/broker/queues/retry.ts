@@ -1,0 +1,132 @@
+/**
+ * Retries dead letters: the offsets that they name become unfinished again, so nothing is copied and other groups see nothing twice.
+ *
+ * The dead-letter topic is consumed as a queue itself, by an internal group. That remembers durably which letters were retried, and lets
+ * two retries run at once. A letter is accepted after its record is unfinished, so a crash between the two repeats its retry.
+ */
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
+import { addressOf } from './dead-letters.ts'
+import { failureIn, type Leaders, leaderSilent } from './leaders.ts'
+import { withAction } from './messages.ts'
+
+export const retryGroupPrefix = '__retry.'
+
+export interface RetryParts {
+  readonly storage: Storage
+  readonly leaders: Leaders
+  /** Null if the caller may read that topic. */
+  refuseSource(topic: string): Failure | null
+}
+
+/** Letters that name one partition. */
+interface Named {
+  readonly topic: Topic
+  readonly partition: number
+  readonly offsets: number[]
+  readonly letters: TakenRecord[]
+}
+
+const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
+
+export async function retryDeadLetters(parts: RetryParts, groupId: string, letterTopic: Topic): Promise<Outcome<Retried>> {
+  const retry = new Retry(parts, groupId, letterTopic)
+  const failed = await retry.run()
+  const { retried, skipped } = retry
+  if (failed === null) return { error: 'NONE', retried, skipped }
+  return retried === 0 ? failed : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
+}
+
+class Retry {
+  retried = 0
+  skipped = 0
+  readonly #parts: RetryParts
+  readonly #groupId: string
+  readonly #letterTopic: Topic
+  readonly #letterQueues: { readonly groupId: string; readonly topicId: Topic['id'] }
+
+  constructor(parts: RetryParts, groupId: string, letterTopic: Topic) {
+    this.#parts = parts
+    this.#groupId = groupId
+    this.#letterTopic = letterTopic
+    this.#letterQueues = { groupId: retryGroupPrefix + groupId, topicId: letterTopic.id }
+  }
+
+  async run(): Promise<Failure | null> {
+    // All ends are fixed first: a retried record may fail again at once, and its new letter is for the next retry.
+    const responses = await Promise.all(
+      this.#letterTopic.partitions.map(({ index }) =>
+        this.#parts.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
+      ),
+    )
+    for (const [index, response] of responses.entries()) {
+      const told = response?.partitions[0] ?? null
+      const failed = failureIn(response) ?? failureIn(told) ?? (await this.#partition(index, told?.endOffset ?? 0))
+      if (failed !== null) return failed
+    }
+    return null
+  }
+
+  async #partition(index: number, end: number): Promise<Failure | null> {
+    for (let isOver = end === 0; !isOver; ) {
+      const result = await this.#parts.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
+      const records = result?.takes[0] ?? []
+      const handled = new Set<TakenRecord>()
+      const failed = failureIn(result) ?? (await this.#revive(records.filter(({ offset }) => offset < end), handled))
+      const notStored = await this.#acknowledge(records, handled)
+      if (failed !== null || notStored !== null) return failed ?? notStored
+      isOver = result?.isDrained === true || handled.size < records.length
+    }
+    return null
+  }
+
+  /** Adds the letters that need no further retry to `handled`. */
+  async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
+    const { storage, leaders, refuseSource } = this.#parts
+    const named = new Map<string, Named>()
+    for (const letter of letters) {
+      const address = addressOf(letter)
+      // Groups may share a dead-letter topic.
+      if (address?.groupId !== this.#groupId) {
+        handled.add(letter)
+        continue
+      }
+      const refusal = refuseSource(address.topic)
+      if (refusal !== null) return refusal
+      const { partition, offset } = address
+      const topic = storage.topicByName(address.topic)
+      if (topic?.partitions[partition] === undefined) {
+        this.skipped++
+        handled.add(letter)
+        continue
+      }
+      const key = `${partition} ${topic.name}`
+      const ofPartition = named.get(key) ?? { topic, partition, offsets: [], letters: [] }
+      named.set(key, ofPartition)
+      ofPartition.offsets.push(offset)
+      ofPartition.letters.push(letter)
+    }
+    const failures = await Promise.all(
+      [...named.values()].map(async ({ topic, partition, offsets, letters }) => {
+        const response = await leaders.retry({ groupId: this.#groupId, topicId: topic.id, partition, offsets })
+        if (response === null || response.errorCode !== 0) return failureIn(response)
+        this.retried += response.retried
+        this.skipped += letters.length - response.retried
+        for (const letter of letters) handled.add(letter)
+        return null
+      }),
+    )
+    return failures.find(failed => failed !== null) ?? null
+  }
+
+  async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Failure | null> {
+    if (records.length === 0) return null
+    const receipts = records.map(record => withAction(record, handled.has(record) ? 'accept' : 'giveBack'))
+    const response = await this.#parts.leaders.acknowledge({ ...this.#letterQueues, receipts })
+    if (response === null) return leaderSilent
+    const code = response.errorCodes.find(errorCode => errorCode !== 0)
+    const message = 'It was not stored which letters were retried; the next retry may repeat some.'
+    return failureIn(response) ?? (code === undefined ? null : failure(kafkaErrorName(code), message))
+  }
+}

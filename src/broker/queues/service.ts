@@ -1,0 +1,243 @@
+/** `Queues` for one caller: checks its ACLs and its input, and sends the work to the partitions' leaders. */
+import type { Offset, TopicId } from '../../base/ids.ts'
+import type { ShareGroupConfig } from '../../config/group-configs.ts'
+import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
+import {
+  type Acknowledged,
+  type Acknowledgement,
+  type Failure,
+  failure,
+  type Outcome,
+  type QueueDescription,
+  type Queues,
+  type Retried,
+  type Taken,
+  type TakenRecord,
+  type TakeRequest,
+} from './api.ts'
+import { byLeader, failureIn, type Leaders } from './leaders.ts'
+import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
+import { retryDeadLetters, retryGroupPrefix } from './retry.ts'
+import type { PooledTake } from './take-pool.ts'
+
+export interface QueueServiceParts {
+  readonly storage: Storage
+  readonly store: QueueStore
+  readonly leaders: Leaders
+  configOf(groupId: string): ShareGroupConfig
+  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
+  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  /** The failure to report for what was thrown. Throws again what is fatal. */
+  failed(error: unknown): Failure
+}
+
+/** Who uses the service. */
+export interface QueueCaller {
+  /** Null if it may. */
+  refusal(rule: AccessRule, name: string): Failure | null
+  /** Also finds a topic that another node has just created. */
+  topic(rule: AccessRule, name: string): Promise<Outcome<{ readonly topic: Topic }>>
+  /** Counts bytes that it consumed, for its quota. */
+  consumed(bytes: number): void
+}
+
+const bytesMaxDefault = 1 << 20
+const bytesMaxMax = 16 << 20
+const waitMsMax = 2 ** 31 - 1
+const groupIdCharsMax = 1_000
+const partitionsPerRequestMax = 1_000
+
+const lockLost = failure('INVALID_RECORD_STATE', 'The lock is lost: it has ended, or the record was acknowledged already.')
+const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
+const done = { error: 'NONE', lockMs: 0 } as const
+
+export class QueueService implements Queues {
+  readonly #parts: QueueServiceParts
+  readonly #caller: QueueCaller
+
+  constructor(parts: QueueServiceParts, caller: QueueCaller) {
+    this.#parts = parts
+    this.#caller = caller
+  }
+
+  take(request: TakeRequest): Promise<Outcome<Taken>> {
+    return this.#take(request).catch(this.#parts.failed)
+  }
+
+  acknowledge(groupId: string, topic: string, acknowledgements: readonly Acknowledgement[]): ReturnType<Queues['acknowledge']> {
+    return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#parts.failed)
+  }
+
+  describe(groupId: string, topic?: string): ReturnType<Queues['describe']> {
+    return this.#describe(groupId, topic).catch(this.#parts.failed)
+  }
+
+  retry(groupId: string): Promise<Outcome<Retried>> {
+    return this.#retry(groupId).catch(this.#parts.failed)
+  }
+
+  async #take(request: TakeRequest): Promise<Outcome<Taken>> {
+    const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
+    const { groupConfigs } = this.#parts.storage
+    if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
+      return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
+    const found = await this.#readable(groupId, request.topic)
+    if (found.error !== 'NONE') return found
+    const refusal = groupConfigs.hasLevel ? null : await groupConfigs.requireLevel()
+    if (refusal !== null) return refusal
+    const { id, name } = found.topic
+    const take = {
+      recordsMax: Math.min(Math.floor(recordsMax), itemsMax),
+      bytesMax: Math.min(Math.floor(bytesMax), bytesMaxMax),
+      waitMs: Math.min(waitMs, waitMsMax),
+      signal,
+    }
+    const records = signal?.aborted === true ? [] : await this.#parts.take(groupId, id, take)
+    if ('error' in records) return records
+    const giveBack = () => this.#parts.giveBack(groupId, id, records)
+    // An ACL may have been removed during the wait.
+    const revoked = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.refusal(topicRules.read, name)
+    if (revoked !== null || signal?.aborted === true) {
+      giveBack()
+      return revoked ?? { error: 'NONE', records: [], giveBack: () => {} }
+    }
+    this.#caller.consumed(records.reduce((sum, record) => sum + bytesOf(record), 0))
+    return { error: 'NONE', records, giveBack }
+  }
+
+  async #acknowledge(groupId: string, name: string, acknowledgements: readonly Acknowledgement[]) {
+    const found = await this.#readable(groupId, name)
+    if (found.error !== 'NONE') return found
+    const { topic } = found
+    const mayHaveLocks = this.#parts.storage.groupConfigs.hasLevel || (await this.#hasLevelByNow())
+    const results: Outcome<Acknowledged>[] = []
+    const asked = []
+    for (const [place, { receipt: text, type, delayMs }] of acknowledgements.entries()) {
+      const receipt = parseReceipt(text)
+      const action = receiptActions.indexOf(type)
+      if (receipt === null || receipt.partition >= topic.partitions.length) results[place] = noReceipt
+      else if (action < 0) results[place] = failure('INVALID_REQUEST', 'The type of the acknowledgement is unknown.')
+      else if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER / 2))
+        results[place] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
+      else if (!mayHaveLocks) results[place] = lockLost
+      else asked.push({ ...receipt, action, delayMs: Math.ceil(delayMs ?? -1), place })
+    }
+    const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
+      const response = await this.#parts.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
+      for (const [i, { place, action }] of receipts.entries()) {
+        const error = kafkaErrorName(response?.errorCodes[i] ?? -1)
+        const lockMs = receiptActions[action] === 'renew' ? (response?.lockMs ?? 0) : 0
+        results[place] = failureIn(response) ?? resultOf(error, lockMs)
+      }
+    })
+    await Promise.all(sending)
+    return { error: 'NONE', results } as const
+  }
+
+  async #describe(groupId: string, name: string | undefined): ReturnType<Queues['describe']> {
+    const { storage, store } = this.#parts
+    const refusal = this.#refuseGroup(accessRules.describeGroups, groupId)
+    if (refusal !== null) return refusal
+    const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
+    if (named !== null && named.error !== 'NONE') return named
+    const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
+    if (!storage.groupConfigs.hasLevel && !(await storage.catchUp())) return noCoordinator(groupId, 'COORDINATOR_NOT_AVAILABLE')
+    if (!storage.groupConfigs.hasLevel) return noGroup
+    const { error, queues } = await store.summaries(groupId)
+    if (error === 'GROUP_ID_NOT_FOUND' && named === null) return noGroup
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
+    const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
+    const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
+    const visible = used.filter(topic => this.#caller.refusal(topicRules.describe, topic.name) === null)
+    const topics = named === null ? visible.sort((a, b) => (a.name < b.name ? -1 : 1)) : [named.topic]
+    const described = await Promise.all(topics.map(topic => this.#describeTopic(groupId, topic, stored)))
+    return { error: 'NONE', partitions: described.flat() }
+  }
+
+  async #describeTopic(groupId: string, topic: Topic, stored: ReadonlySet<string>): Promise<QueueDescription[]> {
+    const asked = topic.partitions.map(({ index }) => ({ partition: index, isStored: stored.has(`${topic.id} ${index}`) }))
+    const descriptions: QueueDescription[] = []
+    const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(async partitions => {
+      const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions })
+      for (const [i, { partition }] of partitions.entries()) {
+        const told = response?.partitions[i] ?? null
+        const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
+        const counts = told === null || problem !== null ? null : countsOf(told)
+        descriptions[partition] = { topic: topic.name, partition, counts, problem }
+      }
+    })
+    await Promise.all(asking)
+    return descriptions
+  }
+
+  async #retry(groupId: string): Promise<Outcome<Retried>> {
+    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId)
+    if (refusal !== null) return refusal
+    // The config may just have been set through another node.
+    await this.#parts.storage.catchUp()
+    const name = this.#parts.configOf(groupId).deadLetters?.topic
+    if (name === undefined)
+      return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
+    const found = await this.#caller.topic(topicRules.read, name)
+    if (found.error !== 'NONE') return found
+    const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
+    return retryDeadLetters({ ...this.#parts, refuseSource }, groupId, found.topic)
+  }
+
+  #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
+    return this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.topic(topicRules.read, topic)
+  }
+
+  #refuseGroup(rule: AccessRule, groupId: string): Failure | null {
+    if (groupId === '' || groupId.length > groupIdCharsMax || groupId.startsWith(retryGroupPrefix)) {
+      const message = `A group id has 1 to ${groupIdCharsMax} characters, and does not start with ${retryGroupPrefix}`
+      return failure('INVALID_GROUP_ID', message)
+    }
+    return this.#caller.refusal(rule, groupId)
+  }
+
+  /** Below the level there are no queues, and other nodes may not know these requests. */
+  async #hasLevelByNow(): Promise<boolean> {
+    await this.#parts.storage.catchUp()
+    return this.#parts.storage.groupConfigs.hasLevel
+  }
+}
+
+function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> {
+  if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
+  if (error === 'INVALID_RECORD_STATE') return lockLost
+  if (error === 'INVALID_REQUEST') return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
+  return failure(error, 'The acknowledgement was not stored in time; it may still be.')
+}
+
+function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
+  return failure(error, `The coordinator of group ${groupId} does not respond; try again.`)
+}
+
+type Told = NonNullable<Awaited<ReturnType<Leaders['describe']>>>['partitions'][number]
+
+function countsOf(told: Told): QueueDescription['counts'] {
+  const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } = told
+  return {
+    startOffset: told.startOffset as Offset,
+    ready,
+    locked,
+    delayed,
+    blocked,
+    dead,
+    expired,
+    oldestAgeMs: told.oldestAgeMs < 0 ? null : told.oldestAgeMs,
+    deadLettersWaiting,
+    deadLetterProblem,
+    badDelayHeaders,
+  }
+}
+
+function bytesOf({ key, value, headers }: TakenRecord): number {
+  let bytes = (key?.length ?? 0) + (value?.length ?? 0)
+  for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0)
+  return bytes
+}

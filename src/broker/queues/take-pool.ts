@@ -1,0 +1,256 @@
+/**
+ * The takes that wait at this node for one group and topic. They share their requests: each leader has at most one request for locks in
+ * flight, which carries all takes that wait, and a take is at one leader at a time. A leader that had nothing is watched, not polled.
+ */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import { type Clock, sleep, type Timer } from '../../io/clock.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type Failure, failure, type TakenRecord } from './api.ts'
+import { failureIn, type Leaders } from './leaders.ts'
+
+export interface TakePoolParts {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly leaders: Leaders
+  /** Frees the locks of records whose take has ended. */
+  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  /** The failure to report for what was thrown. */
+  failed(error: unknown): Failure
+}
+
+export interface PooledTake {
+  readonly recordsMax: number
+  readonly bytesMax: number
+  readonly waitMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
+  /** Rises with each arrival. */
+  number: number
+  /** By the monotonic clock. Until then it outlasts a partition without a leader, even if its own time is over. */
+  readonly graceUntilMs: number
+  timer: Timer | null
+  /** Its time is over. It ends without records once every leader has had none since its arrival. */
+  isOverdue: boolean
+  isAtLeader: boolean
+  end(result: readonly TakenRecord[] | Failure): void
+}
+
+/** The partitions of one leader. */
+interface Source {
+  readonly partitions: number[]
+  mayHaveRecords: boolean
+  /** It had nothing for the takes up to this number. */
+  drainedThrough: number
+  failure: Failure | null
+  isLocking: boolean
+  isWatched: boolean
+}
+
+const takesPerRequestMax = 1_000
+const watchMs = 30_000
+const watchAgainMs = 100
+const leaderlessMsMax = 1_900
+/** A take that nothing can serve ends at once with these. After other errors it waits on. */
+const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
+const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
+
+export class TakePool {
+  readonly #parts: TakePoolParts
+  readonly #groupId: string
+  readonly #topicId: TopicId
+  /** In order of arrival. */
+  readonly #waiters = new Set<Waiter>()
+  /** The leader of each partition when `#sources` were made, and the source of each. */
+  #leaders: readonly NodeId[] = []
+  #sourceOf: readonly Source[] = []
+  #sources: readonly Source[] = []
+  #arrivals = 0
+  /** The partition at which the next request begins. */
+  #turn = 0
+  #isScheduled = false
+
+  constructor(parts: TakePoolParts, groupId: string, topicId: TopicId) {
+    this.#parts = parts
+    this.#groupId = groupId
+    this.#topicId = topicId
+  }
+
+  get size(): number {
+    return this.#waiters.size
+  }
+
+  take(take: PooledTake): Promise<readonly TakenRecord[] | Failure> {
+    const { recordsMax, bytesMax, waitMs, signal } = take
+    return new Promise(resolve => {
+      const abort = () => waiter.end([])
+      const end: Waiter['end'] = result => {
+        this.#waiters.delete(waiter)
+        waiter.timer?.cancel()
+        signal?.removeEventListener('abort', abort)
+        resolve(result)
+      }
+      const waiter: Waiter = {
+        recordsMax,
+        bytesMax,
+        number: ++this.#arrivals,
+        graceUntilMs: this.#parts.clock.monotonicMs() + leaderlessMsMax,
+        timer: null,
+        isOverdue: true,
+        isAtLeader: false,
+        end,
+      }
+      // Nothing is known of a leader that was not watched meanwhile.
+      if (this.#waiters.size === 0) for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched
+      this.#waiters.add(waiter)
+      signal?.addEventListener('abort', abort)
+      if (waitMs > 0) this.#postpone(waiter, waitMs)
+      this.schedule()
+    })
+  }
+
+  endAll(result: Failure): void {
+    for (const waiter of this.#waiters) waiter.end(result)
+  }
+
+  /** Also to be called after the metadata changed. Takes of one event loop iteration share a step. */
+  schedule(): void {
+    if (this.#isScheduled || this.#waiters.size === 0) return
+    this.#isScheduled = true
+    this.#guard(
+      Promise.resolve().then(() => {
+        this.#isScheduled = false
+        this.#step()
+      }),
+    )
+  }
+
+  #step(): void {
+    if (!this.#followLeaders()) {
+ this.endAll(topicGone)
+ return
+ }
+    const drainedThrough = Math.min(...this.#sources.map(source => source.drainedThrough))
+    const free: Waiter[] = []
+    let newestOverdue = 0
+    for (const waiter of this.#waiters) {
+      if (waiter.isAtLeader) continue
+      if (waiter.isOverdue && waiter.number <= drainedThrough) {
+        this.#endEmpty(waiter)
+        continue
+      }
+      if (waiter.isOverdue) newestOverdue = Math.max(newestOverdue, waiter.number)
+      if (free.length < takesPerRequestMax) free.push(waiter)
+    }
+    const first = this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
+    if (first !== null && free.length > 0) {
+      this.#turn = first + 1
+      this.#guard(this.#lock(this.#sourceOf[first] as Source, first, free))
+    }
+    if (this.#waiters.size === 0) return
+    for (const source of this.#sources)
+      if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
+  }
+
+  /** The next partition in turn whose leader is to be asked. */
+  #next(isWorthAsking: (source: Source) => boolean): number | null {
+    const count = this.#sourceOf.length
+    for (let i = 0; i < count; i++) {
+      const index = (this.#turn + i) % count
+      const source = this.#sourceOf[index] as Source
+      if (!source.isLocking && isWorthAsking(source)) return index
+    }
+    return null
+  }
+
+  /** "No records" is only said if every leader has said so. */
+  #endEmpty(waiter: Waiter): void {
+    const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
+    const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#parts.clock.monotonicMs() < waiter.graceUntilMs
+    if (mayPass) this.#postpone(waiter, watchAgainMs)
+    else waiter.end(failure ?? [])
+  }
+
+  #postpone(waiter: Waiter, waitMs: number): void {
+    waiter.isOverdue = false
+    waiter.timer = this.#parts.clock.setTimer(waitMs, () => {
+      waiter.isOverdue = true
+      // An earlier failure of a leader says nothing about now.
+      if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
+      this.schedule()
+    })
+  }
+
+  async #lock(source: Source, first: number, waiters: readonly Waiter[]): Promise<void> {
+    const at = source.partitions.indexOf(first)
+    const partitions = [...source.partitions.slice(at), ...source.partitions.slice(0, at)]
+    const arrivals = this.#arrivals
+    source.isLocking = true
+    // A watch that ends during the request sets it again.
+    source.mayHaveRecords = false
+    for (const waiter of waiters) waiter.isAtLeader = true
+    if (waiters.length === takesPerRequestMax) this.schedule()
+    try {
+      const request = { groupId: this.#groupId, topicId: this.#topicId, partitions, takes: waiters }
+      const result = await this.#parts.leaders.lock(request)
+      const takes = result?.takes ?? []
+      for (const [i, records] of takes.entries()) {
+        const waiter = waiters[i] as Waiter
+        if (this.#waiters.has(waiter)) waiter.end(records)
+        else this.#parts.giveBack(this.#groupId, this.#topicId, records)
+      }
+      source.failure = failureIn(result)
+      source.mayHaveRecords ||= result?.isDrained === false
+      // A leader that searches in vain, as among records that do not decode, must not hold a take beyond its time.
+      if (result?.isDrained !== false || takes.length === 0) source.drainedThrough = arrivals
+      if (source.failure !== null && lasting.has(source.failure.error)) this.endAll(source.failure)
+    } finally {
+      source.isLocking = false
+      for (const waiter of waiters) waiter.isAtLeader = false
+      this.schedule()
+    }
+  }
+
+  async #watch(source: Source): Promise<void> {
+    const { leaders, clock } = this.#parts
+    const { partitions } = source
+    source.isWatched = true
+    try {
+      const response = await leaders.watch({ groupId: this.#groupId, topicId: this.#topicId, partitions, waitMs: watchMs })
+      // A leader that does not respond gets no takes, which would wait for it while others have records.
+      if (failureIn(response) === null) source.mayHaveRecords = true
+      else await sleep(clock, watchAgainMs)
+    } finally {
+      source.isWatched = false
+      this.schedule()
+    }
+  }
+
+  /** False if the topic is gone. Requests to former leaders run to their end, and still serve their takes. */
+  #followLeaders(): boolean {
+    const partitions = this.#parts.storage.topicById(this.#topicId)?.partitions
+    if (partitions === undefined) return false
+    const known = this.#leaders
+    if (partitions.length === known.length && partitions.every(({ leader }, i) => leader === known[i])) return true
+    const sources = new Map<NodeId, Source>()
+    this.#leaders = partitions.map(({ leader }) => leader)
+    this.#sourceOf = this.#leaders.map((leader, index) => {
+      const source = sources.get(leader) ?? newSource()
+      sources.set(leader, source)
+      source.partitions.push(index)
+      return source
+    })
+    this.#sources = [...sources.values()]
+    return true
+  }
+
+  #guard(work: Promise<void>): void {
+    work.catch(error => this.endAll(this.#parts.failed(error)))
+  }
+}
+
+function newSource(): Source {
+  return { partitions: [], mayHaveRecords: true, drainedThrough: 0, failure: null, isLocking: false, isWatched: false }
+}
