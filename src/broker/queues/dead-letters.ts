@@ -147,7 +147,7 @@ export class DeadLetterWriter {
     const notCreated = mayCreate ? await this.#parts.createTopic(name, { [enableConfig]: 'true' }) : null
     const topic = storage.topicByName(name)
     if (topic === undefined) return notCreated ?? `There is no topic ${name}.`
-    return topic.settings.takesDeadLetters && !topic.internal ? topic : `The topic ${name} lacks ${enableConfig}=true.`
+    return topic.settings.acceptsDeadLetters && !topic.internal ? topic : `The topic ${name} lacks ${enableConfig}=true.`
   }
 
   #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {

@@ -265,9 +265,10 @@ export class LedQueue implements Changing {
         if (taken !== null) return { taken, pieces }
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
-      if (miss === 'late' && wanted.as === 'records' && clock.monotonicMs() + lateAgainMs < untilMs) {
-        await sleep(clock, lateAgainMs)
-      } else if (miss !== null) this.#pauseAfter(miss)
+      // Kafka's consumers fetch again by themselves; to other callers, no records would mean an empty queue.
+      const mustWait = miss === 'late' && wanted.as === 'records'
+      if (mustWait && clock.monotonicMs() + 2 * lateAgainMs < untilMs) await sleep(clock, lateAgainMs)
+      else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
       // The first ready record is larger than what is left of the response.
       else if (hadReady && !wanted.minOne) return null
     }
@@ -297,7 +298,7 @@ export class LedQueue implements Changing {
       this.core.configure(coreConfig(config, settings))
     }
     this.reader.isCommitted = config.readsCommitted
-    this.reader.hasDelays = settings.hasShareDelays
+    this.reader.hasDelays = settings.allowsDelays
     this.core.setMemoryFull(memory.bytes > memory.bytesMax)
     this.core.expireBelow(this.partition.logStartOffset)
   }
@@ -312,7 +313,7 @@ function coreConfig(config: ShareGroupConfig, settings: TopicSettings): QueueCon
     backoffMs,
     backoffMsMax,
     order,
-    delays: settings.hasShareDelays,
+    delays: settings.allowsDelays,
     deadLetters: deadLetters !== null,
   }
 }

@@ -1,0 +1,192 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Prng } from '../../base/prng.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
+import { peerKeys } from '../../engine/api/peer-api.ts'
+import { sleep } from '../../io/clock.ts'
+import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
+
+const three = { nodes: 3, partitions: 3 }
+
+test('any node takes from all leaders in turn, and a receipt is good at any node', async () => {
+  await using world = await QueueWorld.start(three)
+  const headers = [['k'.repeat(40_000), null] as const, ['', 'v'] as const]
+  for (let index = 0; index < 3; index++) await world.add([{ value: 'a', headers }, 'b'], index)
+  const records = []
+  for (let i = 0; i < 6; i++) records.push(...(await world.take({ recordsMax: 1 }, 2)))
+  assert.deepEqual(
+    records.map(({ partition }) => partition),
+    [0, 1, 2, 0, 1, 2],
+  )
+  assert.deepEqual(records[0]?.headers, records[1]?.headers)
+  assert.deepEqual(await world.acknowledge(records, 'accept', 3), Array(6).fill('NONE'))
+  assert.deepEqual(await world.take(), [])
+})
+
+test('waiting takes share their requests, do not poll, and lock nothing that they do not get', async () => {
+  await using world = await QueueWorld.start(three)
+  const waits = Array.from({ length: 100 }, () => world.queues(1).take({ groupId, topic, waitMs: 25_000 }))
+  await world.clock.run(20_000)
+  const sent = () => [peerKeys.lockQueueRecords, peerKeys.watchQueues].map(key => world.calls.get(key))
+  assert.deepEqual(sent(), [2, 2])
+  await Promise.all([world.add(numbered(80), 1), world.add(numbered(80), 2)])
+  for (const outcome of await world.until(Promise.all(waits))) assert.equal(ok(outcome).records.length, 1)
+  assert.equal(sent()[0], 4)
+  assert.equal((await world.counts(1)).locked + (await world.counts(2)).locked, 100)
+})
+
+test('a new leader voids the locks, keeps what was accepted, and serves the takes that wait', async () => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  await world.add(['a', 'b'])
+  const [a, b] = await world.take({}, 3)
+  await world.acknowledge([a!])
+  const waiting = world.queues(3).take({ groupId, topic, waitMs: 20_000 })
+  await world.clock.run(100)
+  world.cluster.lead(topic, 0, -1)
+  await world.clock.run(100)
+  const brief = world.queues(3).take({ groupId, topic })
+  await world.clock.run(500)
+  world.cluster.lead(topic, 0, 2)
+  const outcomes = await world.until(Promise.all([waiting, brief]), 1000)
+  assert.deepEqual(valuesOf(outcomes.flatMap(outcome => ok(outcome).records)), ['b'])
+  assert.deepEqual(await world.acknowledge([b!]), ['INVALID_RECORD_STATE'])
+  assert.equal(world.broker(1).queues.loaded.size, 0)
+})
+
+test('acknowledgements in flight survive a move of the coordinator, of the leader, and a graceful stop', async () => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  world.cluster.lead(topic, 0, 2)
+  const disturbances = [
+    () => world.cluster.lead(offsetsTopicName, 0, 3, false),
+    () => world.cluster.lead(topic, 0, 1),
+    () => world.restart(1),
+  ]
+  for (const disturb of disturbances) {
+    await world.add(['a', 'b'])
+    const records = await world.take()
+    assert.equal(records.length, 2)
+    world.stateLog.hold()
+    // The first is in a round, and the second waits for the next one.
+    const accepting = []
+    for (const { receipt } of records) {
+      accepting.push(world.queues(2).acknowledge(groupId, topic, [{ receipt, type: 'accept' }]))
+      await world.clock.run(1)
+    }
+    world.clock.setTimer(50, () => world.stateLog.release())
+    await disturb()
+    for (const outcome of await world.until(Promise.all(accepting))) assert.equal(ok(outcome).results[0]?.error, 'NONE')
+    assert.deepEqual(await world.take(), [])
+  }
+})
+
+test('without a coordinator an acknowledgement times out, and is stored when there is one again', async () => {
+  await using world = await QueueWorld.start({ nodes: 2, group: { 'share.record.lock.duration.ms': 1000 } })
+  await world.add(['a'])
+  const records = await world.take()
+  world.cluster.lead(offsetsTopicName, 0, -1)
+  assert.deepEqual(await world.acknowledge(records), ['REQUEST_TIMED_OUT'])
+  assert.equal((await world.until(world.queues().describe(groupId))).error, 'COORDINATOR_NOT_AVAILABLE')
+  world.cluster.lead(offsetsTopicName, 0, 2)
+  await world.clock.run(1000)
+  await world.restart(1)
+  assert.deepEqual(await world.take(), [])
+})
+
+test('a silent leader is reported as unknown, and does not hold up the records of the others', async () => {
+  await using world = await QueueWorld.start(three)
+  world.silent.add(3)
+  assert.equal((await world.until(world.queues().take({ groupId, topic }))).error, 'LEADER_NOT_AVAILABLE')
+  await world.add(['a'], 1)
+  const taking = watched(world.queues().take({ groupId, topic, waitMs: 1000 }))
+  await world.clock.run(0)
+  assert.ok(taking.isOver)
+  const { partitions } = ok(await world.until(world.queues().describe(groupId)))
+  assert.deepEqual(
+    partitions.map(({ counts, problem }) => counts?.locked ?? problem),
+    [0, 1, "The partition's leader does not respond; try again."],
+  )
+})
+
+test('a leader without a lease gives nothing out', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  await world.add(['a', 'b'])
+  await world.take({ recordsMax: 1 })
+  world.cluster.node(1).isLeased = false
+  assert.equal((await world.until(world.queues(2).take({ groupId, topic }))).error, 'NOT_LEADER_OR_FOLLOWER')
+  world.cluster.node(1).isLeased = true
+})
+
+for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 3); seed++) {
+  test(`under moves, losses and restarts nothing accepted comes again, and nothing vanishes (seed ${seed})`, async () => {
+    const random = new Prng(seed)
+    const isOrdered = seed % 2 === 0
+    const group = {
+      'share.record.lock.duration.ms': 500,
+      'share.delivery.count.limit': 1000,
+      'tidelog.share.retry.backoff.ms': 20,
+      'tidelog.share.retry.backoff.max.ms': 100,
+      'tidelog.share.order': isOrdered ? 'key' : 'none',
+    }
+    await using world = await QueueWorld.start({ ...three, group })
+    const accepted = new Set<string>()
+    /** An acceptance was sent, whatever became of it. */
+    const done = new Set<string>()
+    const earlierOfKey = new Map<string, string | undefined>()
+    const lastOfKey = new Map<string, string>()
+    let isOver = false
+    const work = async () => {
+      while (!isOver) {
+        const acceptedBefore = new Set(accepted)
+        const queues = () => world.queues(random.between(1, 4))
+        const taken = await queues().take({ groupId, topic, recordsMax: random.between(1, 5), waitMs: 300 })
+        await sleep(world.clock, random.between(1, 60))
+        for (const { value, receipt } of taken.error === 'NONE' ? taken.records : []) {
+          const job = String(value)
+          assert.ok(!acceptedBefore.has(job), `${job} came again`)
+          const earlier = earlierOfKey.get(job)
+          assert.ok(!isOrdered || earlier === undefined || done.has(earlier), `${job} came before ${earlier}`)
+          if (random.chance(0.1)) continue
+          const type = random.chance(0.8) ? 'accept' : 'release'
+          if (type === 'accept') done.add(job)
+          const outcome = await queues().acknowledge(groupId, topic, [{ receipt, type }])
+          if (type === 'release' || outcome.error !== 'NONE' || outcome.results[0]?.error !== 'NONE') continue
+          assert.ok(!accepted.has(job), `${job} was accepted twice`)
+          accepted.add(job)
+        }
+      }
+    }
+    const working = Promise.all([work(), work(), work(), work()])
+    const workers = watched(working)
+    for (let step = 0; step < 40; step++) {
+      const index = random.between(0, 3)
+      const records = numbered(3, 3 * step).map(value => ({ value, key: `${index} ${random.between(0, 3)}` }))
+      for (const { key, value } of records) {
+        earlierOfKey.set(value, lastOfKey.get(key))
+        lastOfKey.set(key, value)
+      }
+      await world.add(records, index)
+      const node = random.between(1, 4)
+      await random.pick([
+        () => world.cluster.lead(topic, random.between(0, 3), node),
+        () => world.cluster.lead(offsetsTopicName, 0, node, random.chance(0.5)),
+        () => world.stateLog.hold(),
+        () => world.stateLog.release(),
+        () => world.silent.add(node),
+        () => world.silent.clear(),
+        () => world.silent.clear(),
+        () => {
+          world.stateLog.release()
+          return world.restart(node)
+        },
+      ])()
+      await world.clock.run(random.between(1, 200))
+    }
+    world.silent.clear()
+    world.stateLog.release()
+    for (let ms = 0; ms < 120_000 && done.size < 120 && !workers.isOver; ms += 500) await world.clock.run(500)
+    isOver = true
+    await world.until(working)
+    assert.equal(done.size, 120)
+    assert.ok(accepted.size > 60)
+  })
+}

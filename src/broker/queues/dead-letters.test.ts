@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
+import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
+
+const dlq = 'dlq.jobs'
+const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }
+const group = {
+  'errors.deadletterqueue.topic.name': dlq,
+  'errors.deadletterqueue.copy.record.enable': true,
+  'share.delivery.count.limit': 2,
+}
+
+async function start(options: WorldOptions = {}, configs: Record<string, string> = {}): Promise<QueueWorld> {
+  const world = await QueueWorld.start({ group, ...options })
+  await world.createTopic(dlq, 2, { ...allowsLetters, ...configs })
+  return world
+}
+
+async function letters(world: QueueWorld, partition = 0) {
+  await world.clock.run(1100)
+  const read = await world.until(world.broker().ownDoor('User:ada').read({ topic: dlq, partition, from: 0 as Offset }))
+  return ok(read).records
+}
+
+test("letters have Kafka's headers, go to the source partition modulo the count, and copy the record if asked to", async () => {
+  await using world = await start({ nodes: 3, partitions: 4 })
+  await world.add([{ key: 'k', value: 'a', headers: [['own', 'x']] }, 'b'], 3)
+  await world.acknowledge(await world.take({ recordsMax: 1 }), 'reject')
+  await letters(world, 1)
+  await world.configure({ 'errors.deadletterqueue.copy.record.enable': false })
+  for (let i = 0; i < 2; i++) await world.acknowledge(await world.take(), 'release')
+  const facts = (offset: number, count: number, message: string) =>
+    ['topic=jobs', 'partition=3', `offset=${offset}`, 'group=workers', `delivery.count=${count}`, `message=${message}`].map(
+      text => `__dlq.errors.${text}`,
+    )
+  assert.deepEqual(
+    (await letters(world, 1)).map(({ key, value, headers }) => [
+      `${key} ${value}`,
+      ...headers.map(header => `${header.key}=${header.value}`),
+    ]),
+    [
+      ['k a', 'own=x', ...facts(0, 1, 'Offset rejected by client.')],
+      ['null null', ...facts(1, 2, 'Offset delivery count exceeded the threshold.')],
+    ],
+  )
+  assert.partialDeepStrictEqual(await world.counts(3), { startOffset: 2, dead: 2, deadLettersWaiting: 0 })
+})
+
+test('a letter that cannot be written waits, also over a restart, and each problem is reported once', async () => {
+  await using world = await QueueWorld.start({ group })
+  await world.add(['a', 'b'])
+  await world.acknowledge(await world.take({ recordsMax: 1 }), 'reject')
+  const waitsBecause = async (problem: RegExp) => {
+    await world.clock.run(3000)
+    const { deadLettersWaiting, deadLetterProblem } = await world.counts()
+    assert.equal(deadLettersWaiting, 1)
+    assert.match(deadLetterProblem ?? '', problem)
+    assert.deepEqual(world.reports.splice(0), [`dead letters of group workers for jobs-0 wait: ${deadLetterProblem}`])
+  }
+  await waitsBecause(/no topic dlq.jobs/)
+  await world.createTopic('dlq.closed')
+  await world.createTopic('plain', 1, allowsLetters)
+  const targets = { 'dlq.closed': /lacks errors/, plain: /does not start with dlq\./, [topic]: /records come from/ }
+  for (const [name, problem] of Object.entries(targets)) {
+    await world.configure({ 'errors.deadletterqueue.topic.name': name })
+    await waitsBecause(problem)
+  }
+  await world.createTopic(dlq, 1, allowsLetters)
+  world.partition(0, dlq).appendRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'The disk is full.' }
+  await world.configure(group)
+  await waitsBecause(/The disk is full/)
+  await world.restart()
+  world.partition(0, dlq).appendRefusal = null
+  assert.deepEqual(valuesOf(await world.take()), ['b'])
+  assert.deepEqual(valuesOf(await letters(world)), ['a'])
+  assert.partialDeepStrictEqual(await world.counts(), { dead: 1, deadLettersWaiting: 0, deadLetterProblem: null })
+})
+
+test('letters fit the message size of their topic; one whose copy does not still names the record', async () => {
+  await using world = await start({}, { 'max.message.bytes': '1000' })
+  await world.add([...numbered(20), 'x'.repeat(900)])
+  await world.acknowledge(await world.take(), 'reject')
+  assert.deepEqual(valuesOf(await letters(world)), [...numbered(20), 'null'])
+})
+
+test('the broker creates the topic only if it is configured to', async () => {
+  await using world = await QueueWorld.start({ group, set: { 'errors.deadletterqueue.auto.create.topics.enable': 'true' } })
+  await world.add(['a'])
+  await world.acknowledge(await world.take(), 'reject')
+  assert.deepEqual(valuesOf(await letters(world)), ['a'])
+})
+
+test("a retry brings back the group's own dead records, each letter once", async () => {
+  const denied = new Set<string>()
+  await using world = await start({ nodes: 3, partitions: 2, access: { check: (_, __, name) => !denied.has(name) } })
+  await world.configure(group, 'others')
+  await world.add(['deleted', 'a'], 0)
+  await world.add(['b'], 1)
+  for (let i = 0; i < 2; i++) await world.acknowledge(await world.take(), 'reject')
+  const others = (await world.take({ groupId: 'others' })).map(({ receipt }) => ({ receipt, type: 'reject' as const }))
+  await world.until(world.queues().acknowledge('others', topic, others))
+  await letters(world)
+  await world.partition().deleteRecords(1 as Offset)
+  const retry = (node = 3) => world.until(world.queues(node).retry(groupId))
+
+  denied.add(topic)
+  assert.equal((await retry()).error, 'TOPIC_AUTHORIZATION_FAILED')
+  denied.clear()
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 1 })
+  const again = [...(await world.take()), ...(await world.take())].sort((a, b) => a.partition - b.partition)
+  assert.deepEqual(
+    again.map(({ value, deliveryCount }) => `${value} ${deliveryCount}`),
+    ['a 1', 'b 1'],
+  )
+  await world.acknowledge([again[0]!])
+  await world.restart(1)
+  assert.deepEqual(await retry(2), { error: 'NONE', retried: 0, skipped: 0 })
+  await world.acknowledge([again[1]!], 'reject')
+  await letters(world, 1)
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 1, skipped: 0 })
+  assert.equal((await world.until(world.queues().retry('plain'))).error, 'INVALID_CONFIG')
+})

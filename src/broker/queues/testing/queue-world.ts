@@ -1,0 +1,195 @@
+/** Brokers in memory with a topic `jobs` and a group `workers`, for tests of queues. Time passes only while a call is awaited. */
+import assert from 'node:assert/strict'
+import type { NodeId } from '../../../base/ids.ts'
+import { Prng } from '../../../base/prng.ts'
+import { ropeOf } from '../../../base/rope.ts'
+import { brokerConfigs } from '../../../config/configs.ts'
+import { offsetsTopicName } from '../../../config/topic-names.ts'
+import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
+import { ManualClock } from '../../../sim/fakes/clock.ts'
+import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/build-batch.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
+import { Broker, type BrokerOptions } from '../../broker.ts'
+import { inlineCompute } from '../../testing/inline-compute.ts'
+import { MemoryCluster } from '../../testing/memory-cluster.ts'
+import type { MemoryPartition } from '../../testing/memory-storage.ts'
+import type { Acknowledgement, Outcome, QueueCounts, Queues, TakenRecord, TakeRequest } from '../api.ts'
+
+export const groupId = 'workers'
+export const topic = 'jobs'
+
+export interface WorldOptions extends Pick<BrokerOptions, 'access' | 'queueBytesMax'> {
+  /** With one, it has no calls to other nodes. */
+  readonly nodes?: number
+  readonly partitions?: number
+  readonly topicConfigs?: Readonly<Record<string, string>>
+  readonly group?: GroupConfigValues
+  readonly set?: Readonly<Record<string, string>>
+}
+
+export class QueueWorld implements AsyncDisposable {
+  readonly clock = new ManualClock()
+  readonly cluster: MemoryCluster
+  readonly reports: string[] = []
+  /** Requests between nodes, by API key. */
+  readonly calls = new Map<number, number>()
+  /** Nodes whose requests and responses are lost. */
+  readonly silent = new Set<number>()
+  decompressions = 0
+  readonly #brokers = new Map<number, Broker>()
+  readonly #faults: unknown[] = []
+  readonly #options: WorldOptions
+  readonly #configs: BrokerOptions['configs']
+  #starts = 0
+
+  private constructor(options: WorldOptions) {
+    const { nodes = 1, set } = options
+    this.#options = options
+    this.#configs = brokerConfigs({ 'offsets.topic.num.partitions': '1', ...set })
+    this.cluster = new MemoryCluster(this.clock, this.#configs, nodes)
+    for (let id = 1; id <= nodes; id++) this.#start(id)
+  }
+
+  static async start(options: WorldOptions = {}): Promise<QueueWorld> {
+    const world = new QueueWorld(options)
+    await world.createTopic(topic, options.partitions, options.topicConfigs)
+    await world.until(world.broker().groups.find(groupId))
+    if (options.group !== undefined) await world.configure(options.group)
+    return world
+  }
+
+  broker(node = 1): Broker {
+    return this.#brokers.get(node) as Broker
+  }
+
+  queues(node = 1): Queues {
+    return this.broker(node).door('User:ada').queues
+  }
+
+  partition(index = 0, name = topic): MemoryPartition {
+    return this.cluster.partition(name, index)
+  }
+
+  /** Where the coordinator stores the queues. */
+  get stateLog(): MemoryPartition {
+    return this.cluster.partition(offsetsTopicName, 0)
+  }
+
+  async createTopic(name: string, partitions = 1, configs: Readonly<Record<string, string>> = {}): Promise<void> {
+    const replicationFactor = this.#options.nodes ?? 1
+    const spec = { name, partitions, replicationFactor, configs: new Map(Object.entries(configs)) }
+    assert.equal((await this.cluster.node(1).createTopic(spec)).error, 'NONE')
+  }
+
+  async configure(values: GroupConfigValues, group = groupId): Promise<void> {
+    assert.equal(await setGroupConfigs({ storage: this.cluster.node(1), configs: this.#configs }, group, values), null)
+  }
+
+  /** Appends one batch. */
+  async add(records: readonly (string | RecordDraft)[], index = 0, options: BatchOptions = {}): Promise<void> {
+    const drafts = records.map(record => (typeof record === 'string' ? { value: record } : record))
+    await this.addBatch(buildBatch(drafts, { baseTimestamp: this.clock.nowMs(), ...options }), index)
+  }
+
+  async addBatch(batch: Buffer, index = 0): Promise<void> {
+    await this.partition(index).append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
+  }
+
+  async take(request: Partial<TakeRequest> = {}, node = 1): Promise<readonly TakenRecord[]> {
+    return ok(await this.until(this.queues(node).take({ groupId, topic, recordsMax: 100, ...request }))).records
+  }
+
+  /** The error of each. */
+  async acknowledge(
+    records: readonly Pick<TakenRecord, 'receipt'>[],
+    type: Acknowledgement['type'] = 'accept',
+    node = 1,
+  ): Promise<string[]> {
+    const all = records.map(({ receipt }) => ({ receipt, type }))
+    return ok(await this.until(this.queues(node).acknowledge(groupId, topic, all))).results.map(({ error }) => error)
+  }
+
+  async counts(index = 0, node = 1): Promise<QueueCounts> {
+    const described = ok(await this.until(this.queues(node).describe(groupId, topic))).partitions[index]
+    return described?.counts ?? assert.fail(described?.problem ?? 'no such partition')
+  }
+
+  /** The result, while time passes. */
+  async until<T>(work: Promise<T>, msMax = 60_000): Promise<T> {
+    const pending = watched(work)
+    await this.clock.run(0)
+    for (let ms = 0, step = 1; ms < msMax && !pending.isOver; ms += step, step = Math.min(2 * step, 100))
+      await this.clock.run(step)
+    assert.deepEqual(this.#faults, [])
+    assert.ok(pending.isOver, `no result in ${msMax} ms`)
+    return work
+  }
+
+  /** Stops a node gracefully, and starts it again. */
+  async restart(node = 1): Promise<void> {
+    await this.until(this.broker(node).close())
+    this.#start(node)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.silent.clear()
+    await this.until(Promise.all([...this.#brokers.values()].map(broker => broker.close())))
+  }
+
+  #start(id: number): void {
+    const { nodes = 1, access, queueBytesMax } = this.#options
+    const storage = this.cluster.node(id)
+    storage.incarnation++
+    const call: NonNullable<BrokerOptions['calls']>['call'] = (to: NodeId, frame, timeoutMs) => {
+      const key = Buffer.concat(frame.chunks).readInt16BE(0)
+      this.calls.set(key, (this.calls.get(key) ?? 0) + 1)
+      const isLost = () => this.silent.has(to) || this.silent.has(id)
+      return new Promise((resolve, reject) => {
+        const timer = this.clock.setTimer(timeoutMs, () => reject(new Error(`node ${to} does not respond`)))
+        if (isLost()) return
+        const responding = this.broker(to).handlePeer(frame)
+        responding.then(response => {
+          if (response === null || isLost()) return
+          timer.cancel()
+          resolve(response)
+        }, reject)
+      })
+    }
+    const decompress: typeof inlineCompute.decompress = (...job) => {
+      this.decompressions++
+      return inlineCompute.decompress(...job)
+    }
+    const broker = new Broker({
+      storage,
+      clock: this.clock,
+      random: new Prng(++this.#starts),
+      compute: { ...inlineCompute, decompress },
+      configs: this.#configs,
+      calls: nodes === 1 ? null : { call },
+      ...(access === undefined ? {} : { access }),
+      ...(queueBytesMax === undefined ? {} : { queueBytesMax }),
+      onReport: what => this.reports.push(what),
+      onFault: error => this.#faults.push(error),
+      onFatal: error => this.#faults.push(error),
+    })
+    this.#brokers.set(id, broker)
+  }
+}
+
+export function ok<T>(outcome: Outcome<T>): T {
+  if (outcome.error !== 'NONE') assert.fail(JSON.stringify(outcome))
+  return outcome as T
+}
+
+export function watched(work: Promise<unknown>): { isOver: boolean } {
+  const state = { isOver: false }
+  const mark = () => {
+    state.isOver = true
+  }
+  work.then(mark, mark)
+  return state
+}
+
+export const valuesOf = (records: readonly Pick<TakenRecord, 'value'>[]) => records.map(({ value }) => String(value))
+
+export const numbered = (count: number, from = 0) => Array.from({ length: count }, (_, i) => `job ${from + i}`)
