@@ -68,7 +68,9 @@ export class BatchCache {
     try {
       if (found.error !== 'NONE') return found.error
       if (found.records.length === 0) return found.isLate === true ? 'late' : 'empty'
-      return this.find(partition, isCommitted, offset) ?? this.#add(this.#entriesOf(partition, isCommitted), offset, found)
+      return (
+        this.find(partition, isCommitted, offset) ?? this.#add(this.#entriesOf(partition, isCommitted), offset, found)
+      )
     } finally {
       found.release?.()
     }

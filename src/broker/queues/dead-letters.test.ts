@@ -19,7 +19,12 @@ async function start(options: WorldOptions = {}, configs: Record<string, string>
 
 async function letters(world: QueueWorld, partition = 0) {
   await world.clock.run(1100)
-  const read = await world.until(world.broker().ownDoor('User:ada').read({ topic: dlq, partition, from: 0 as Offset }))
+  const read = await world.until(
+    world
+      .broker()
+      .ownDoor('User:ada')
+      .read({ topic: dlq, partition, from: 0 as Offset }),
+  )
   return ok(read).records
 }
 
@@ -31,9 +36,14 @@ test("letters have Kafka's headers, go to the source partition modulo the count,
   await world.configure({ 'errors.deadletterqueue.copy.record.enable': false })
   for (let i = 0; i < 2; i++) await world.acknowledge(await world.take(), 'release')
   const facts = (offset: number, count: number, message: string) =>
-    ['topic=jobs', 'partition=3', `offset=${offset}`, 'group=workers', `delivery.count=${count}`, `message=${message}`].map(
-      text => `__dlq.errors.${text}`,
-    )
+    [
+      'topic=jobs',
+      'partition=3',
+      `offset=${offset}`,
+      'group=workers',
+      `delivery.count=${count}`,
+      `message=${message}`,
+    ].map(text => `__dlq.errors.${text}`)
   assert.deepEqual(
     (await letters(world, 1)).map(({ key, value, headers }) => [
       `${key} ${value}`,
@@ -85,7 +95,10 @@ test('letters fit the message size of their topic; one whose copy does not still
 })
 
 test('the broker creates the topic only if it is configured to', async () => {
-  await using world = await QueueWorld.start({ group, set: { 'errors.deadletterqueue.auto.create.topics.enable': 'true' } })
+  await using world = await QueueWorld.start({
+    group,
+    set: { 'errors.deadletterqueue.auto.create.topics.enable': 'true' },
+  })
   await world.add(['a'])
   await world.acknowledge(await world.take(), 'reject')
   assert.deepEqual(valuesOf(await letters(world)), ['a'])

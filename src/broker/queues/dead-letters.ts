@@ -14,6 +14,7 @@ import type { DeadCause, DeadLetter } from '../../queues/types.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import type { Outcome } from './api.ts'
 import type { QueueReader } from './queue-reader.ts'
 
 export interface DeadLetterParts {
@@ -21,8 +22,7 @@ export interface DeadLetterParts {
   readonly clock: Clock
   /** Reaches the partition's leader. */
   append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
-  /** Resolves to why it failed, or to null. */
-  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<string | null>
+  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<Outcome>
   report(what: string): void
   fail(error: unknown): void
 }
@@ -144,10 +144,13 @@ export class DeadLetterWriter {
     if (!name.startsWith(requiredPrefix))
       return `The name ${name} does not start with ${requiredPrefix} (errors.deadletterqueue.topic.name.prefix).`
     const mayCreate = createsTopic && storage.topicByName(name) === undefined
-    const notCreated = mayCreate ? await this.#parts.createTopic(name, { [enableConfig]: 'true' }) : null
+    const created = mayCreate ? await this.#parts.createTopic(name, { [enableConfig]: 'true' }) : null
     const topic = storage.topicByName(name)
-    if (topic === undefined) return notCreated ?? `There is no topic ${name}.`
-    return topic.settings.acceptsDeadLetters && !topic.internal ? topic : `The topic ${name} lacks ${enableConfig}=true.`
+    if (topic === undefined)
+      return created === null || created.error === 'NONE' ? `There is no topic ${name}.` : created.message
+    return topic.settings.acceptsDeadLetters && !topic.internal
+      ? topic
+      : `The topic ${name} lacks ${enableConfig}=true.`
   }
 
   #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {

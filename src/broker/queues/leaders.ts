@@ -83,7 +83,12 @@ export function failureIn(response: { readonly errorCode: number; readonly messa
 }
 
 /** The items of each leader, in their order, in lists of at most `countMax`. */
-export function byLeader<T>(topic: Topic, items: readonly T[], partitionOf: (item: T) => number, countMax: number): T[][] {
+export function byLeader<T>(
+  topic: Topic,
+  items: readonly T[],
+  partitionOf: (item: T) => number,
+  countMax: number,
+): T[][] {
   const lists: T[][] = []
   const open = new Map<NodeId, T[]>()
   for (const item of items) {

@@ -144,7 +144,11 @@ export const retryApi = peerApi(
     ...peerTable('retryQueueRecords'),
     body: { ...queues, partition: int32, offsets: array(int64) },
   }),
-  message({ name: 'RetryQueueRecordsResponse', ...peerTable('retryQueueRecords'), body: { ...outcome, retried: int32 } }),
+  message({
+    name: 'RetryQueueRecordsResponse',
+    ...peerTable('retryQueueRecords'),
+    body: { ...outcome, retried: int32 },
+  }),
 )
 
 type SentLock = Body<(typeof lockApi)['response']>
@@ -206,7 +210,9 @@ export function parseReceipt(text: string): Receipt | null {
   const match = /^(\d{1,9})-(\d{1,16})-(\d{1,16})-(\d{1,16})$/.exec(text)
   if (match === null) return null
   const [partition, offset, ownerEpoch, lockId] = [+match[1]!, +match[2]!, +match[3]!, +match[4]!]
-  return Math.max(offset, ownerEpoch, lockId) < Number.MAX_SAFE_INTEGER ? { partition, offset, ownerEpoch, lockId } : null
+  return Math.max(offset, ownerEpoch, lockId) < Number.MAX_SAFE_INTEGER
+    ? { partition, offset, ownerEpoch, lockId }
+    : null
 }
 
 /** An item of a request of `acknowledgeApi`, for a record that a leader has given out. */

@@ -107,7 +107,8 @@ export class QueueReader {
         }
         const miss = as === 'records' && !batch.isAtHand ? await this.#decompress(range, batch) : null
         if (miss !== null) return or(miss)
-        const piece = as === 'records' ? { from, to: Math.min(to, batch.endWithin(from, bytesLeft)), batch } : wholly(batch, from)
+        const piece =
+          as === 'records' ? { from, to: Math.min(to, batch.endWithin(from, bytesLeft)), batch } : wholly(batch, from)
         bytesLeft -= as === 'records' ? batch.bytesIn(from, piece.to) : batch.bytes.length
         if (bytesLeft < 0 && (pieces.length > 0 || !minOne)) return pieces
         pieces.push(piece)
@@ -156,7 +157,12 @@ export class QueueReader {
   #found(offset: number, batch: QueueBatch | null): Found {
     const record = batch?.record(offset, true) ?? null
     if (record === null) return { from: offset, to: offset + 1 }
-    return { from: offset, to: offset + 1, dueMs: this.#dueMs(record), key: record.key === null ? null : keyHash(record.key) }
+    return {
+      from: offset,
+      to: offset + 1,
+      dueMs: this.#dueMs(record),
+      key: record.key === null ? null : keyHash(record.key),
+    }
   }
 
   #dueMs({ offset, headers }: KafkaRecord): number {

@@ -76,7 +76,11 @@ export class ReceiptLeader {
     return ok
   }
 
-  async acknowledge({ groupId, topicId, receipts }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
+  async acknowledge({
+    groupId,
+    topicId,
+    receipts,
+  }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
     const used = new Map<number, LedQueue | undefined>()
     const queueOf = (index: number) => {
@@ -122,10 +126,15 @@ export class ReceiptLeader {
 
   async retry({ groupId, offsets, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
     const queue = await this.#queues.open(groupId, id, null)
-    if (!(queue instanceof LedQueue)) return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
+    if (!(queue instanceof LedQueue))
+      return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
     // A letter is visible a moment before its record is finished, and longer after a crash. Such a record cannot be retried yet.
     const named = new Set(offsets)
-    for (let waitedMs = 0; queue.core.deadLetters(itemsMax).some(({ offset }) => named.has(offset)); waitedMs += letterAgainMs) {
+    for (
+      let waitedMs = 0;
+      queue.core.deadLetters(itemsMax).some(({ offset }) => named.has(offset));
+      waitedMs += letterAgainMs
+    ) {
       if (waitedMs >= searchMsMax || queue.isRetired) return { ...coded(lettersInFlight), retried: 0 }
       await sleep(this.#clock, letterAgainMs)
     }

@@ -30,12 +30,18 @@ interface Named {
 
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
 
-export async function retryDeadLetters(parts: RetryParts, groupId: string, letterTopic: Topic): Promise<Outcome<Retried>> {
+export async function retryDeadLetters(
+  parts: RetryParts,
+  groupId: string,
+  letterTopic: Topic,
+): Promise<Outcome<Retried>> {
   const retry = new Retry(parts, groupId, letterTopic)
   const failed = await retry.run()
   const { retried, skipped } = retry
   if (failed === null) return { error: 'NONE', retried, skipped }
-  return retried === 0 ? failed : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
+  return retried === 0
+    ? failed
+    : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
 }
 
 class Retry {
@@ -73,7 +79,12 @@ class Retry {
       const result = await this.#parts.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
       const records = result?.takes[0] ?? []
       const handled = new Set<TakenRecord>()
-      const failed = failureIn(result) ?? (await this.#revive(records.filter(({ offset }) => offset < end), handled))
+      const failed =
+        failureIn(result) ??
+        (await this.#revive(
+          records.filter(({ offset }) => offset < end),
+          handled,
+        ))
       const notStored = await this.#acknowledge(records, handled)
       if (failed !== null || notStored !== null) return failed ?? notStored
       isOver = result?.isDrained === true || handled.size < records.length

@@ -139,7 +139,11 @@ test('a take without a wait finds the record behind many delayed ones', async ()
 
 test('with order per key, a key has one record out at a time, also under a new owner', async () => {
   await using world = await QueueWorld.start({ group: { 'tidelog.share.order': 'key' } })
-  await world.add(['a1', 'a2', 'b1', 'a3'].map(value => ({ key: value[0]!, value })), 0, gzip)
+  await world.add(
+    ['a1', 'a2', 'b1', 'a3'].map(value => ({ key: value[0]!, value })),
+    0,
+    gzip,
+  )
   const first = await world.take()
   assert.deepEqual(valuesOf(first), ['a1', 'b1'])
   await world.acknowledge(first)
@@ -269,9 +273,17 @@ test('bad input is refused, and fails no neighbour', async () => {
   const errorOf = async (request: object) => (await world.until(queues.take({ groupId, topic, ...request }))).error
   for (const request of [{ recordsMax: 0 }, { bytesMax: Number.NaN }, { waitMs: -1 }])
     assert.equal(await errorOf(request), 'INVALID_REQUEST')
-  for (const groupId of ['', 'x'.repeat(40_000), '__retry.workers']) assert.equal(await errorOf({ groupId }), 'INVALID_GROUP_ID')
+  for (const groupId of ['', 'x'.repeat(40_000), '__retry.workers'])
+    assert.equal(await errorOf({ groupId }), 'INVALID_GROUP_ID')
   assert.equal(await errorOf({ topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')
-  ok(await world.until(world.broker().ownDoor('User:ada').commit('classic', topic, 0, 0 as Offset)))
+  ok(
+    await world.until(
+      world
+        .broker()
+        .ownDoor('User:ada')
+        .commit('classic', topic, 0, 0 as Offset),
+    ),
+  )
   assert.equal(await errorOf({ groupId: 'classic', waitMs: 600_000 }), 'GROUP_ID_NOT_FOUND')
   assert.equal((await world.until(queues.describe('nobody'))).error, 'GROUP_ID_NOT_FOUND')
 
@@ -301,7 +313,11 @@ test('every call checks the ACLs of group and topic, a take also after its wait'
   const waiting = queues.take({ groupId, topic, waitMs: 1000 })
   await world.clock.run(10)
   const errors = async () => {
-    const calls = [queues.take({ groupId, topic }), queues.acknowledge(groupId, topic, []), queues.describe(groupId, topic)]
+    const calls = [
+      queues.take({ groupId, topic }),
+      queues.acknowledge(groupId, topic, []),
+      queues.describe(groupId, topic),
+    ]
     return new Set((await world.until(Promise.all(calls))).map(({ error }) => error))
   }
   denied.add(topic)

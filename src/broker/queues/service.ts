@@ -50,7 +50,10 @@ const waitMsMax = 2 ** 31 - 1
 const groupIdCharsMax = 1_000
 const partitionsPerRequestMax = 1_000
 
-const lockLost = failure('INVALID_RECORD_STATE', 'The lock is lost: it has ended, or the record was acknowledged already.')
+const lockLost = failure(
+  'INVALID_RECORD_STATE',
+  'The lock is lost: it has ended, or the record was acknowledged already.',
+)
 const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
 const done = { error: 'NONE', lockMs: 0 } as const
 
@@ -67,7 +70,11 @@ export class QueueService implements Queues {
     return this.#take(request).catch(this.#parts.failed)
   }
 
-  acknowledge(groupId: string, topic: string, acknowledgements: readonly Acknowledgement[]): ReturnType<Queues['acknowledge']> {
+  acknowledge(
+    groupId: string,
+    topic: string,
+    acknowledgements: readonly Acknowledgement[],
+  ): ReturnType<Queues['acknowledge']> {
     return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#parts.failed)
   }
 
@@ -144,7 +151,8 @@ export class QueueService implements Queues {
     const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
-    if (!storage.groupConfigs.hasLevel && !(await storage.catchUp())) return noCoordinator(groupId, 'COORDINATOR_NOT_AVAILABLE')
+    if (!storage.groupConfigs.hasLevel && !(await storage.catchUp()))
+      return noCoordinator(groupId, 'COORDINATOR_NOT_AVAILABLE')
     if (!storage.groupConfigs.hasLevel) return noGroup
     const { error, queues } = await store.summaries(groupId)
     if (error === 'GROUP_ID_NOT_FOUND' && named === null) return noGroup
@@ -158,17 +166,22 @@ export class QueueService implements Queues {
   }
 
   async #describeTopic(groupId: string, topic: Topic, stored: ReadonlySet<string>): Promise<QueueDescription[]> {
-    const asked = topic.partitions.map(({ index }) => ({ partition: index, isStored: stored.has(`${topic.id} ${index}`) }))
+    const asked = topic.partitions.map(({ index }) => ({
+      partition: index,
+      isStored: stored.has(`${topic.id} ${index}`),
+    }))
     const descriptions: QueueDescription[] = []
-    const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(async partitions => {
-      const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions })
-      for (const [i, { partition }] of partitions.entries()) {
-        const told = response?.partitions[i] ?? null
-        const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
-        const counts = told === null || problem !== null ? null : countsOf(told)
-        descriptions[partition] = { topic: topic.name, partition, counts, problem }
-      }
-    })
+    const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
+      async partitions => {
+        const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions })
+        for (const [i, { partition }] of partitions.entries()) {
+          const told = response?.partitions[i] ?? null
+          const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
+          const counts = told === null || problem !== null ? null : countsOf(told)
+          descriptions[partition] = { topic: topic.name, partition, counts, problem }
+        }
+      },
+    )
     await Promise.all(asking)
     return descriptions
   }
@@ -209,7 +222,8 @@ export class QueueService implements Queues {
 function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> {
   if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
   if (error === 'INVALID_RECORD_STATE') return lockLost
-  if (error === 'INVALID_REQUEST') return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
+  if (error === 'INVALID_REQUEST')
+    return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
 }
 
@@ -220,7 +234,8 @@ function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
 type Told = NonNullable<Awaited<ReturnType<Leaders['describe']>>>['partitions'][number]
 
 function countsOf(told: Told): QueueDescription['counts'] {
-  const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } = told
+  const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } =
+    told
   return {
     startOffset: told.startOffset as Offset,
     ready,

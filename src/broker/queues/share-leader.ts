@@ -75,7 +75,10 @@ export class ShareLeader implements LeaderQueues {
     return this.#queues.configOf(groupId).lockDurationMs
   }
 
-  async #acquireNow({ memberId, isRecordLimit, signal, ...limits }: AcquireRequest, opened: readonly (LedQueue | Failure)[]) {
+  async #acquireNow(
+    { memberId, isRecordLimit, signal, ...limits }: AcquireRequest,
+    opened: readonly (LedQueue | Failure)[],
+  ) {
     const as = isRecordLimit ? 'cut batches' : 'batches'
     let { recordsMax, bytesMax } = limits
     const acquired: Acquired[] = []
@@ -98,7 +101,8 @@ export class ShareLeader implements LeaderQueues {
       recordsMax = locked.taken.alone ? 0 : recordsMax - locked.taken.count
       bytesMax -= result.records.length
     }
-    if (!signal.aborted) return { acquired, hasNews: locks.length > 0 || acquired.some(({ error }) => error !== 'NONE') }
+    if (!signal.aborted)
+      return { acquired, hasNews: locks.length > 0 || acquired.some(({ error }) => error !== 'NONE') }
     for (const [queue, locked] of locks) undo(queue, locked)
     return { acquired: acquired.map(({ error }) => nothing(error)), hasNews: false }
   }

@@ -129,9 +129,9 @@ export class TakePool {
 
   #step(): void {
     if (!this.#followLeaders()) {
- this.endAll(topicGone)
- return
- }
+      this.endAll(topicGone)
+      return
+    }
     const drainedThrough = Math.min(...this.#sources.map(source => source.drainedThrough))
     const free: Waiter[] = []
     let newestOverdue = 0
@@ -144,7 +144,8 @@ export class TakePool {
       if (waiter.isOverdue) newestOverdue = Math.max(newestOverdue, waiter.number)
       if (free.length < takesPerRequestMax) free.push(waiter)
     }
-    const first = this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
+    const first =
+      this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
     if (first !== null && free.length > 0) {
       this.#turn = first + 1
       this.#guard(this.#lock(this.#sourceOf[first] as Source, first, free))
@@ -218,7 +219,12 @@ export class TakePool {
     const { partitions } = source
     source.isWatched = true
     try {
-      const response = await leaders.watch({ groupId: this.#groupId, topicId: this.#topicId, partitions, waitMs: watchMs })
+      const response = await leaders.watch({
+        groupId: this.#groupId,
+        topicId: this.#topicId,
+        partitions,
+        waitMs: watchMs,
+      })
       // A leader that does not respond gets no takes, which would wait for it while others have records.
       if (failureIn(response) === null) source.mayHaveRecords = true
       else await sleep(clock, watchAgainMs)
