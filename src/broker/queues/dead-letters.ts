@@ -89,8 +89,8 @@ export class DeadLetterWriter {
     const { groupId, partition } = this.#source
     this.#isWriting = true
     const problem = await this.#writeBatch().catch(error => {
-      if (canWait(error) || this.#source.isRetired) return String(error.message)
-      throw error
+      if (!canWait(error)) this.#parts.fail(error)
+      return String(error.message)
     })
     if (problem !== null && problem !== this.problem && !this.#source.isRetired)
       report(`dead letters of group ${groupId} for ${this.#topicName}-${partition.index} wait: ${problem}`)

@@ -62,15 +62,22 @@ export class Rounds {
   }
 
   async #run(groupId: string, queues: Set<Changing>): Promise<void> {
+    let writes = new Map<Changing, QueueWrite>()
     try {
       // The rest of the request that made the first change joins the round.
       await null
-      while (queues.size > 0) await this.#send(groupId, ++this.#round, collect(queues))
+      while (queues.size > 0) {
+        writes = collect(queues)
+        await this.#send(groupId, ++this.#round, writes)
+      }
     } finally {
+      // Only after a fault: a queue whose change has no outcome would never write again.
+      for (const queue of writes.keys()) queue.refused()
       this.#changing.delete(groupId)
     }
   }
 
+  /** Removes each change from `writes` when it has an outcome. */
   async #send(groupId: string, round: number, writes: Map<Changing, QueueWrite>): Promise<void> {
     const { store, clock } = this.#parts
     while (writes.size > 0) {

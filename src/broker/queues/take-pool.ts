@@ -32,8 +32,6 @@ interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
   /** By the monotonic clock. Until then it outlasts a partition without a leader, even if its own time is over. */
   readonly graceUntilMs: number
   timer: Timer | null
-  /** Its time is over. It ends without records once every leader has had none since its arrival. */
-  isOverdue: boolean
   isAtLeader: boolean
   end(result: readonly TakenRecord[] | Failure): void
 }
@@ -63,6 +61,8 @@ export class TakePool {
   readonly #topicId: TopicId
   /** In order of arrival. */
   readonly #waiters = new Set<Waiter>()
+  /** Their time is over. Each ends without records once every leader has had none since its arrival. */
+  readonly #overdue = new Set<Waiter>()
   /** The leader of each partition when `#sources` were made, and the source of each. */
   #leaders: readonly NodeId[] = []
   #sourceOf: readonly Source[] = []
@@ -88,6 +88,7 @@ export class TakePool {
       const abort = () => waiter.end([])
       const end: Waiter['end'] = result => {
         this.#waiters.delete(waiter)
+        this.#overdue.delete(waiter)
         waiter.timer?.cancel()
         signal?.removeEventListener('abort', abort)
         resolve(result)
@@ -98,7 +99,6 @@ export class TakePool {
         number: ++this.#arrivals,
         graceUntilMs: this.#parts.clock.monotonicMs() + leaderlessMsMax,
         timer: null,
-        isOverdue: true,
         isAtLeader: false,
         end,
       }
@@ -107,6 +107,7 @@ export class TakePool {
       this.#waiters.add(waiter)
       signal?.addEventListener('abort', abort)
       if (waitMs > 0) this.#postpone(waiter, waitMs)
+      else this.#overdue.add(waiter)
       this.schedule()
     })
   }
@@ -133,19 +134,15 @@ export class TakePool {
       return
     }
     const drainedThrough = Math.min(...this.#sources.map(source => source.drainedThrough))
-    const free: Waiter[] = []
     let newestOverdue = 0
-    for (const waiter of this.#waiters) {
+    for (const waiter of this.#overdue) {
       if (waiter.isAtLeader) continue
-      if (waiter.isOverdue && waiter.number <= drainedThrough) {
-        this.#endEmpty(waiter)
-        continue
-      }
-      if (waiter.isOverdue) newestOverdue = Math.max(newestOverdue, waiter.number)
-      if (free.length < takesPerRequestMax) free.push(waiter)
+      if (waiter.number <= drainedThrough) this.#endEmpty(waiter)
+      else newestOverdue = Math.max(newestOverdue, waiter.number)
     }
     const first =
       this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
+    const free = first === null ? [] : this.#free()
     if (first !== null && free.length > 0) {
       this.#turn = first + 1
       this.#guard(this.#lock(this.#sourceOf[first] as Source, first, free))
@@ -153,6 +150,13 @@ export class TakePool {
     if (this.#waiters.size === 0) return
     for (const source of this.#sources)
       if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
+  }
+
+  /** The oldest takes that are not at a leader. */
+  #free(): Waiter[] {
+    const free: Waiter[] = []
+    for (const waiter of this.#waiters) if (!waiter.isAtLeader && free.push(waiter) === takesPerRequestMax) break
+    return free
   }
 
   /** The next partition in turn whose leader is to be asked. */
@@ -175,9 +179,9 @@ export class TakePool {
   }
 
   #postpone(waiter: Waiter, waitMs: number): void {
-    waiter.isOverdue = false
+    this.#overdue.delete(waiter)
     waiter.timer = this.#parts.clock.setTimer(waitMs, () => {
-      waiter.isOverdue = true
+      this.#overdue.add(waiter)
       // An earlier failure of a leader says nothing about now.
       if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
       this.schedule()
