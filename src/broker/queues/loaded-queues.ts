@@ -9,7 +9,7 @@ import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-conf
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
-import { groupConfigOf } from '../../engine/api/group-configs.ts'
+import { groupConfigOf, groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -174,6 +174,8 @@ export class LoadedQueues {
     const { store, storage, clock } = this.#parts
     const { topicId, index, leaderEpoch } = partition
     const load = (start: Offset | null) => store.load(groupId, { topicId, partition: index, leaderEpoch, start })
+    // The group's configs may just have been set through another node, and they decide where a new queue begins.
+    if (!(await storage.catchUp())) return notLeader
     // A search by time may need the object store, so it is made only for a queue that is new.
     const mayBeStored = beginning === null || this.#resetOf(groupId, beginning).to === 'duration'
     let loaded = mayBeStored ? await load(null) : null
@@ -204,7 +206,7 @@ export class LoadedQueues {
   }
 
   #resetOf(groupId: string, beginning: 'earliest' | 'latest'): ShareOffsetReset {
-    const isSet = this.#parts.storage.groupConfigs.overrides(groupId).has('share.auto.offset.reset')
+    const isSet = groupConfigsOf(this.#parts.storage).overrides(groupId).has('share.auto.offset.reset')
     return isSet ? this.configOf(groupId).offsetReset : { to: beginning }
   }
 

@@ -2,6 +2,7 @@
 import type { Offset, TopicId } from '../../base/ids.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
@@ -88,7 +89,7 @@ export class QueueService implements Queues {
 
   async #take(request: TakeRequest): Promise<Outcome<Taken>> {
     const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
-    const { groupConfigs } = this.#parts.storage
+    const groupConfigs = groupConfigsOf(this.#parts.storage)
     if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
       return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
     const found = await this.#readable(groupId, request.topic)
@@ -119,7 +120,7 @@ export class QueueService implements Queues {
     const found = await this.#readable(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const mayHaveLocks = this.#parts.storage.groupConfigs.hasLevel || (await this.#hasLevelByNow())
+    const mayHaveLocks = groupConfigsOf(this.#parts.storage).hasLevel || (await this.#hasLevelByNow())
     const results: Outcome<Acknowledged>[] = []
     const asked = []
     for (const [place, { receipt: text, type, delayMs }] of acknowledgements.entries()) {
@@ -151,11 +152,8 @@ export class QueueService implements Queues {
     const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
-    if (!storage.groupConfigs.hasLevel && !(await storage.catchUp()))
-      return noCoordinator(groupId, 'COORDINATOR_NOT_AVAILABLE')
-    if (!storage.groupConfigs.hasLevel) return noGroup
     const { error, queues } = await store.summaries(groupId)
-    if (error === 'GROUP_ID_NOT_FOUND' && named === null) return noGroup
+    if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !groupConfigsOf(storage).hasLevel)) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
@@ -215,7 +213,7 @@ export class QueueService implements Queues {
   /** Below the level there are no queues, and other nodes may not know these requests. */
   async #hasLevelByNow(): Promise<boolean> {
     await this.#parts.storage.catchUp()
-    return this.#parts.storage.groupConfigs.hasLevel
+    return groupConfigsOf(this.#parts.storage).hasLevel
   }
 }
 
