@@ -103,7 +103,8 @@ export class TakePool {
         end,
       }
       // Nothing is known of a leader that was not watched meanwhile.
-      if (this.#waiters.size === 0) for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched
+      if (this.#waiters.size === 0)
+        for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched && source.failure === null
       this.#waiters.add(waiter)
       signal?.addEventListener('abort', abort)
       if (waitMs > 0) this.#postpone(waiter, waitMs)
