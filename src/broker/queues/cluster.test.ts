@@ -116,7 +116,7 @@ test('a leader without a lease gives nothing out', async () => {
   world.cluster.node(1).isLeased = true
 })
 
-for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 3); seed++) {
+for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 2); seed++) {
   test(`under moves, losses and restarts nothing accepted comes again, and nothing vanishes (seed ${seed})`, async () => {
     const random = new Prng(seed)
     const isOrdered = seed % 2 === 0

@@ -131,7 +131,10 @@ export class QueueService implements Queues {
       else if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER / 2))
         results[place] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
       else if (!mayHaveLocks) results[place] = lockLost
-      else asked.push({ ...receipt, action, delayMs: Math.ceil(delayMs ?? -1), place })
+      else {
+        const { partition, offset, ownerEpoch, lockId } = receipt
+        asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), place })
+      }
     }
     const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
       const response = await this.#parts.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
