@@ -100,6 +100,7 @@ import { giveUpHandler } from './internal/give-up.ts'
 import { listNodesHandler } from './internal/list-nodes.ts'
 import { nodeHealthHandler } from './internal/node-health.ts'
 import { queueStateHandlers } from './internal/queue-state.ts'
+import { queueHandlers } from './internal/queues.ts'
 import { recoverHandler, surveyHandler } from './internal/recover.ts'
 import { repairHandlers } from './internal/repair.ts'
 import { copyHandlers } from './internal/replica-reads.ts'
@@ -107,6 +108,7 @@ import { replicateTopicHandler } from './internal/replicate-topic.ts'
 import { sweepHandler } from './internal/sweep-store.ts'
 import { outcomesHandler } from './internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from './internal/upload-orders.ts'
+import { NodeQueues } from './queues/node-queues.ts'
 import { FetchSessions } from './records/fetch-sessions.ts'
 import { FetchWaits } from './records/fetch-waits.ts'
 import { ProduceOrders } from './records/produce-order.ts'
@@ -215,6 +217,8 @@ export interface BrokerOptions {
   readonly access?: Access
   /** To the brokers of other nodes; null for a node that never has any. */
   readonly calls?: Calls | null
+  /** In place of the limit on the memory of queues, for tests. */
+  readonly queueBytesMax?: number
   /** Told of what a handler threw; the client gets UNKNOWN_SERVER_ERROR. For the log. */
   readonly onFault?: (error: unknown, request: RequestFacts) => void
   /** Told of what is odd in what was stored. For the log. */
@@ -238,6 +242,7 @@ export class Broker implements AsyncDisposable {
   readonly requests = new RequestStats()
   /** Null without other nodes, or without an object store. */
   readonly zones: Zones | null
+  readonly queues: NodeQueues
   readonly #handlers: ReadonlyMap<number, Handler>
   /** Of requests that no rule stops: of other nodes, and of the program that has this broker inside. */
   readonly #parts: DoorParts & OverviewParts
@@ -295,6 +300,21 @@ export class Broker implements AsyncDisposable {
         : new Zones({ storage, clock, random, forwarder, objects, readHere, serve })
     this.zones = zones
     this.#handlers = new Map(handlers.map(one => [one.api.key, zones?.withRelay(one) ?? one]))
+    this.queues = new NodeQueues({
+      storage,
+      clock,
+      random,
+      compute,
+      configs,
+      forwarder,
+      store: queueStore,
+      memoryBytesMax: options.queueBytesMax,
+      append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
+      createTopic: (name, configs) => this.ownDoor(peerConnection.principal).createTopic(name, { configs }),
+      report: what => options.onReport?.(what),
+      onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
+      onFatal,
+    })
     this.#parts = {
       relaying: zones,
       served,
@@ -315,6 +335,8 @@ export class Broker implements AsyncDisposable {
       queueStore,
       forwarder,
       transactions,
+      queues: this.queues.share,
+      nodeQueues: this.queues,
       verifier,
       transactionalAppends: new TransactionalAppends({ verifier, markers, clock, storage }),
       onEvent,
@@ -339,6 +361,7 @@ export class Broker implements AsyncDisposable {
     const forPeers = [
       ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
       outcomesHandler(transactions),
+      ...queueHandlers(this.queues.receipts),
       ...queueStateHandlers(queueStore),
       ...(zones?.peerHandlers ?? []),
       ...(this.#takes?.handlers ?? []),
@@ -397,16 +420,17 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Before other nodes take over the groups of this one: commits what was given out to clients of the text protocol, and gives out
-   * nothing more.
+   * Before other nodes take over the groups of this one: commits what was given out to clients of the text protocol, stores what
+   * queues have acknowledged, and gives out nothing more.
    */
   async handOver(): Promise<void> {
-    await this.#takes?.close()
+    await Promise.all([this.#takes?.close(), this.queues.handOver()])
   }
 
   /** Answers what waits for something that will not come any more; what still comes is refused or fails. */
   async close(): Promise<void> {
     await this.handOver()
+    await this.queues.close()
     this.zones?.close()
     await this.#parts.cluster?.close()
     await this.#handOn()

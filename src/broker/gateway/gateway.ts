@@ -22,6 +22,8 @@ import type { KafkaRecord } from '../../wire/records.ts'
 import { type AccessRule, accessRules, clusterResource, topicRules } from '../access/api-permissions.ts'
 import { createTopics } from '../handlers/create-topics.ts'
 import { deleteTopics } from '../handlers/delete-topics.ts'
+import type { Queues } from '../queues/api.ts'
+import type { NodeQueues } from '../queues/node-queues.ts'
 import { refuseTopic } from '../records/append.ts'
 import { decodeRecords } from '../records/decode-records.ts'
 import type { Found } from '../records/fetch-read.ts'
@@ -36,6 +38,7 @@ export interface DoorParts extends BrokerParts {
   readonly alias?: string | undefined
   readonly compute: Compute
   readonly routing: Routing
+  readonly nodeQueues: Pick<NodeQueues, 'serviceFor'>
   /** Told of what went wrong in a request; the caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
@@ -113,6 +116,7 @@ export class Door {
   readonly #principal: string
   /** Of each topic, the partition that got the last records without a key. */
   readonly #turns = new Map<TopicId, number>()
+  #queues: Queues | null = null
 
   constructor(parts: DoorParts, principal: string) {
     this.#parts = parts
@@ -121,6 +125,17 @@ export class Door {
 
   principal(): string {
     return this.#principal
+  }
+
+  /** Queues, under this caller's ACLs and quotas. */
+  get queues(): Queues {
+    this.#queues ??= this.#parts.nodeQueues.serviceFor({
+      refusal: (rule, name) => this.refusal(rule, name),
+      topic: async (rule, name) =>
+        (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
+      consumed: bytes => this.charge('consumer_byte_rate', bytes),
+    })
+    return this.#queues
   }
 
   /** Notes bytes that were sent here or given out, or ms of the event loop, where the client has a quota. */

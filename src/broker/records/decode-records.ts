@@ -66,7 +66,7 @@ export async function decodeRecords(
 }
 
 /** Asked of batches in order: a producer's records are hidden from where its transaction began to the marker that aborts it. */
-function hiddenBy(aborted: readonly AbortedTransaction[]): (header: BatchHeader) => boolean {
+export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: BatchHeader) => boolean {
   const begins = new Map<number, number[]>()
   for (const { producerId, firstOffset } of aborted)
     begins.set(producerId, [...(begins.get(producerId) ?? []), firstOffset])

@@ -15,6 +15,7 @@ import type { Api } from '../../wire/api-keys.ts'
 import type { AclAccess } from '../access/acl-authorizer.ts'
 import type { Access } from '../access/api-permissions.ts'
 import type { ClientQuotas } from '../access/client-quotas.ts'
+import type { LeaderQueues } from '../queues/leader-api.ts'
 import type { AnswerMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
@@ -84,6 +85,8 @@ export interface BrokerParts {
   readonly queueStore: RoutedQueueStore
   /** Null on a standalone node. */
   readonly forwarder: Forwarder | null
+  /** Those of the partitions that this node leads. */
+  readonly queues: LeaderQueues
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly transactionalAppends: TransactionalAppends
