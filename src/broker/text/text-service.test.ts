@@ -88,7 +88,8 @@ async function rig(disk: MemoryDisk, options: TestNodeOptions & { bounds?: Parti
 function changed({ node: { broker, engine } }: Rig, change: (door: Door) => Partial<Door>): TextDoor {
   const door = broker.door('User:t')
   const changes = change(door)
-  const get = (_target: Door, name: keyof Door) => changes[name] ?? door[name].bind(door)
+  const get = (_target: Door, name: keyof Door) =>
+    changes[name] ?? (name === 'queues' ? door.queues : door[name].bind(door))
   const { nodeId, clusterId } = engine
   const rest = { clock, nodeId, clusterId, raft: () => engine.raft, address: () => '' }
   return new TextDoor({ door: new Proxy(door, { get: get as ProxyHandler<Door>['get'] & {} }), ...rest })

@@ -6,6 +6,7 @@ import { AclAccess } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
 import { Door, type DoorParts } from '../../broker/gateway/gateway.ts'
 import { LocalRouting } from '../../broker/gateway/local-routing.ts'
+import { NodeQueues } from '../../broker/queues/node-queues.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
 import { FetchWaits } from '../../broker/records/fetch-waits.ts'
 import { ProduceOrders } from '../../broker/records/produce-order.ts'
@@ -131,9 +132,28 @@ function textDoor(
   { clock, random, onFailure }: Pick<NodeParts, 'clock' | 'random' | 'onFailure'>,
 ): TextDoor {
   const fetchWaits = new FetchWaits(clock)
+  const routing = new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits })
+  const queueStore = new RoutedQueueStore({ storage: engine, groups: parts.groups, forwarder: null })
+  const fail = (error: unknown) => onFailure(error as Error)
+  const nodeQueues = new NodeQueues({
+    storage: engine,
+    clock,
+    random,
+    compute: inlineCompute,
+    configs: defaults,
+    forwarder: null,
+    store: queueStore,
+    append: (topic, partition, records) => routing.append(topic, partition, records, clock.nowMs()),
+    createTopic: (name, configs) => door.createTopic(name, { configs }),
+    report: () => {},
+    onFault: fail,
+    onFatal: fail,
+  })
   const doorParts: DoorParts = {
     ...parts,
-    queueStore: new RoutedQueueStore({ storage: engine, groups: parts.groups, forwarder: null }),
+    queueStore,
+    queues: nodeQueues.share,
+    nodeQueues,
     forwarder: null,
     served: [],
     storage: engine,
@@ -141,18 +161,19 @@ function textDoor(
     configs: defaults,
     access: allowAll,
     acls: new AclAccess(engine.security, defaults.settings.access),
-    routing: new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits }),
+    routing,
     fetchSessions: new FetchSessions(clock, random, 1),
     readReferrals: new ReadReferrals(clock),
     produceOrders: new ProduceOrders(clock),
     fetchWaits,
     topicMaker: new TopicMaker(engine, defaults),
     compute: inlineCompute,
-    onFault: error => onFailure(error as Error),
-    onFatal: error => onFailure(error as Error),
+    onFault: fail,
+    onFatal: fail,
   }
+  const door: Door = new Door(doorParts, 'simulated')
   return new TextDoor({
-    door: new Door(doorParts, 'simulated'),
+    door,
     clock,
     nodeId: engine.nodeId,
     clusterId: engine.clusterId,
