@@ -338,7 +338,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
 
   #assign(step: Step): void {
     const roster = this.#roster
-    const { assignor, targets } = this.protocol.assign(this)
+    const { assignor, targets } = this.protocol.assign(this, step.at)
     const targetOf = ({ memberId }: Member<D>) => targets.get(memberId) ?? nothing
     const changed = [...roster.members.values()].filter(member => !isSame(member.target, targetOf(member)))
     this.#hasLoadedTargets = false
@@ -359,7 +359,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     member.isChanged = false
     const others = (key: string, index: number) => this.#roster.holders.of(key, index).filter(each => each !== member)
     const next = reconcile(current, {
-      target: new Map([...member.target].filter(([key]) => protocol.wants?.(details, key) ?? true)),
+      target: protocol.wanted?.(details, member.target) ?? member.target,
       targetEpoch,
       knownEpoch: beat.epoch,
       owned: protocol.isFree === null || beat.epoch === joinEpoch ? nothing : beat.owned,

@@ -79,9 +79,12 @@ export interface Protocol<D extends MemberDetails> {
    * The targets by member id; a member that is left out gets nothing. It is also run once after each load, when the former targets may
    * overlap or have gaps. Given its own result and the same input, it should return that again.
    */
-  assign(group: GroupView<D>): { readonly assignor: string; readonly targets: ReadonlyMap<string, Assignment> }
-  /** False keeps a part of its target from a member whose subscription has changed since the last run. */
-  wants?(details: D, key: string): boolean
+  assign(
+    group: GroupView<D>,
+    at: Moment,
+  ): { readonly assignor: string; readonly targets: ReadonlyMap<string, Assignment> }
+  /** The part of its target that a member still subscribes to; the next run of the assignor may be some time away. */
+  wanted?(details: D, target: Assignment): Assignment
   /**
    * Whether `member` may be given a partition now. `holders` lists the other members that have one or are still giving it up. Null in
    * place of the function: nothing is revoked, and a member has its target at once.

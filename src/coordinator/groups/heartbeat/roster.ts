@@ -193,7 +193,7 @@ export class Roster<D extends MemberDetails> {
   }
 
   #erase(memberId: string): void {
-    for (const of of ['current', 'target', 'member'] as const) this.#write({ of, memberId, value: null })
+    for (const kind of ['current', 'target', 'member'] as const) this.#write({ of: kind, memberId, value: null })
   }
 
   #write(change: CoreRecord<D>): KindRecord {

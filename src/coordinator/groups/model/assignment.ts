@@ -1,4 +1,6 @@
 /** What the leader of a group of consumers gave a member: partitions by topic. Any version begins like version 0. */
+import { flattenRope } from '../../../base/rope.ts'
+import { WireWriter } from '../../../wire/writer.ts'
 
 export interface AssignedTopic {
   readonly topic: string
@@ -15,6 +17,20 @@ export function consumerAssignment(bytes: Buffer): readonly AssignedTopic[] | nu
     if (error instanceof RangeError) return null
     throw error
   }
+}
+
+/** In version 0, without user data. */
+export function encodeConsumerAssignment(topics: readonly AssignedTopic[]): Buffer {
+  const to = new WireWriter()
+  to.int16(0)
+  to.int32(topics.length)
+  for (const { topic, partitions } of topics) {
+    to.string(topic, false)
+    to.int32(partitions.length)
+    for (const partition of partitions) to.int32(partition)
+  }
+  to.int32(-1)
+  return flattenRope(to.finish())
 }
 
 function read(bytes: Buffer): AssignedTopic[] | null {
