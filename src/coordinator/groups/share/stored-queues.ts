@@ -77,6 +77,7 @@ interface Slot extends QueueId {
   restoredEnd: Offset | null
 }
 
+const noOwner = 0
 const portionBytes = 1 << 20
 const noBytes = Buffer.alloc(0)
 /** Kafka's clients retry this without looking for another coordinator. */
@@ -229,9 +230,13 @@ export class StoredQueues {
     const slot = this.#slots.get(nameOf(id)) ?? (piece?.type === 'snapshot' ? this.#add(id) : null)
     if (piece === null || slot === null) return
     if (piece.type === 'snapshot' && slot.durable === null) {
-      // If a piece was lost, the queue goes on from its lowest unfinished offset.
-      const { ownerEpoch, leaderEpoch, round, start } = piece
-      slot.durable = { state: new QueueState(start), ownerEpoch, leaderEpoch, round }
+      // If a piece is missing, the queue goes on from its lowest unfinished offset. The owner has another state, so it is fenced.
+      slot.durable = {
+        state: new QueueState(piece.start),
+        ownerEpoch: noOwner,
+        leaderEpoch: piece.leaderEpoch,
+        round: 0,
+      }
       slot.restoredEnd = restoredEnd ?? null
     }
     const entry = assemble(slot.pieces, piece)
