@@ -76,6 +76,16 @@ import { renewDelegationTokenRequest, renewDelegationTokenResponse } from './mes
 import { saslAuthenticateRequest, saslAuthenticateResponse } from './messages/sasl-authenticate.ts'
 import { saslHandshakeRequest, saslHandshakeResponse } from './messages/sasl-handshake.ts'
 import { isFlexible, type Message } from './messages/schema.ts'
+import { shareGroupDescribeRequest, shareGroupDescribeResponse } from './messages/share-group-describe.ts'
+import { shareGroupHeartbeatRequest, shareGroupHeartbeatResponse } from './messages/share-group-heartbeat.ts'
+import {
+  alterShareGroupOffsetsRequest,
+  alterShareGroupOffsetsResponse,
+  deleteShareGroupOffsetsRequest,
+  deleteShareGroupOffsetsResponse,
+  describeShareGroupOffsetsRequest,
+  describeShareGroupOffsetsResponse,
+} from './messages/share-group-offsets.ts'
 import { streamsGroupDescribeRequest, streamsGroupDescribeResponse } from './messages/streams-group-describe.ts'
 import { streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse } from './messages/streams-group-heartbeat.ts'
 import { syncGroupRequest, syncGroupResponse } from './messages/sync-group.ts'
@@ -119,6 +129,23 @@ export const transactionApis = {
 export const streamsApis = {
   streamsGroupHeartbeat: api('StreamsGroupHeartbeat', streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
   streamsGroupDescribe: api('StreamsGroupDescribe', streamsGroupDescribeRequest, streamsGroupDescribeResponse),
+} as const
+
+/** Those that the coordinator of a share group serves. */
+export const shareGroupApis = {
+  shareGroupHeartbeat: api('ShareGroupHeartbeat', shareGroupHeartbeatRequest, shareGroupHeartbeatResponse),
+  shareGroupDescribe: api('ShareGroupDescribe', shareGroupDescribeRequest, shareGroupDescribeResponse),
+  describeShareGroupOffsets: api(
+    'DescribeShareGroupOffsets',
+    describeShareGroupOffsetsRequest,
+    describeShareGroupOffsetsResponse,
+  ),
+  alterShareGroupOffsets: api('AlterShareGroupOffsets', alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse),
+  deleteShareGroupOffsets: api(
+    'DeleteShareGroupOffsets',
+    deleteShareGroupOffsetsRequest,
+    deleteShareGroupOffsetsResponse,
+  ),
 } as const
 
 export const apis = {

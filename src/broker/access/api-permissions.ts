@@ -47,6 +47,14 @@ export const clusterRule = (operation: Operation): AccessRule => ({
 const noSasl: OpenRule = { open: 'who authenticates is nobody yet' }
 const noTokens: OpenRule = { open: 'tokens are refused to everybody' }
 
+export const shareGroupRules = {
+  shareGroupHeartbeat: groupRule('READ'),
+  shareGroupDescribe: groupRule('DESCRIBE'),
+  describeShareGroupOffsets: groupRule('DESCRIBE'),
+  alterShareGroupOffsets: groupRule('READ'),
+  deleteShareGroupOffsets: groupRule('DELETE'),
+} as const
+
 export const accessRules = {
   produce: topicRule('WRITE'),
   fetch: topicRule('READ'),

@@ -78,7 +78,7 @@ export type AskedEvent =
   | ({ readonly event: 'lost records given up' } & Offsets)
   | { readonly event: 'node draining' | 'node undrained' | 'node lost' | 'node removed'; readonly broker: number }
   | { readonly event: 'group deleted'; readonly group: string; readonly offsets: number }
-  | { readonly event: 'offsets deleted'; readonly group: string; readonly offsets: number }
+  | { readonly event: 'offsets deleted' | 'offsets reset'; readonly group: string; readonly offsets: number }
 
 type Configs = Readonly<Record<string, string | null>>
 
