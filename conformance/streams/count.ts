@@ -129,6 +129,7 @@ export class Feed {
     const topic = `${this.#prefix}-${name}`
     for (let partition = 0; partition < PARTITIONS; partition++) {
       const own = records.filter(({ key }) => speakers.indexOf(String(key)) % PARTITIONS === partition)
+      if (own.length === 0) continue
       const leader = await leaderOf(this.#context.broker.host, this.#context.broker.port, topic, partition)
       await using client = await KafkaClient.connect(leader.port, leader.host)
       // Whether a batch whose answer is lost was written is not known, so it must not be sent twice: the broker is up here.

@@ -31,5 +31,10 @@ export const language: Language = {
   ],
 }
 
-const programOf = (folders: Folders) => [`@${argumentsOf(folders)}`, '-Xmx256m', 'StreamsProgram']
+const programOf = (folders: Folders) => [
+  `@${argumentsOf(folders)}`,
+  '-Xmx256m',
+  '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
+  'StreamsProgram',
+]
 const argumentsOf = ({ cache }: Folders): string => join(cache, 'streams.args')

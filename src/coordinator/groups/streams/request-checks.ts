@@ -1,13 +1,29 @@
 /** What a StreamsGroupHeartbeat must satisfy whatever the state of its group. The features that Kafka 4.3 refuses are refused here, too. */
 import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
+import { encodeRecord } from '../heartbeat/record-tables.ts'
 import { type Refused, refusal } from '../model/membership.ts'
-import { topologyProblem } from './topology.ts'
+import { streamsTables } from './records.ts'
+import { type Topology, topologyProblem } from './topology.ts'
 
 export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused | null {
   const invalid = unsupportedFeature(request) ?? malformation(request)
   if (invalid !== null) return refusal('INVALID_REQUEST', invalid)
-  const problem = request.topology === null ? null : topologyProblem(request.topology)
-  return problem === null ? null : refusal('STREAMS_INVALID_TOPOLOGY', problem)
+  const { topology } = request
+  const problem = topology === null ? null : (sizeProblem(topology) ?? topologyProblem(topology))
+  return problem === null ? null : refusal('STREAMS_INVALID_TOPOLOGY', problem.slice(0, messageLengthMax))
+}
+
+const messageLengthMax = 1000
+/** Well below the size of a batch, since a record that the log refuses would hold up the whole group. */
+const topologyBytesMax = 512 * 1024
+
+export function topologyBytes(topology: Topology): number {
+  return encodeRecord(streamsTables.topology, { groupId: '' }, topology).value?.length ?? 0
+}
+
+function sizeProblem(topology: Topology): string | null {
+  const bytes = topologyBytes(topology)
+  return bytes > topologyBytesMax ? `The topology takes ${bytes} bytes, and the limit is ${topologyBytesMax}.` : null
 }
 
 function unsupportedFeature(request: StreamsGroupHeartbeatRequest): string | null {

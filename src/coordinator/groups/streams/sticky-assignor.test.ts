@@ -64,7 +64,7 @@ test('every task is active once, members are balanced, and no process has a task
       }
       const counts = [...assigned.values()].map(each => names(each.active).length)
       assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, `seed ${seed}`)
-      assert.deepEqual(moved(assigned, assign(subtopologies, members, standbys, assigned)), [], `seed ${seed}`)
+      assert.deepEqual(assign(subtopologies, members, standbys, assigned), assigned, `seed ${seed}`)
     }
   }
 })

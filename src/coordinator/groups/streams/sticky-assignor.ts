@@ -17,7 +17,7 @@ export interface TaskAssignment {
   readonly standby: Tasks
 }
 
-export interface AssignorMember {
+interface AssignorMember {
   readonly memberId: string
   readonly processId: string
   readonly previous: TaskAssignment
@@ -47,8 +47,6 @@ interface Task {
   /** The processes that have it now, in either role. */
   readonly holders: Set<Instance>
 }
-
-type Role = keyof TaskAssignment
 
 export function assignTasks(
   subtopologies: ReadonlyMap<string, Pick<SubtopologyTasks, 'count' | 'isStateful'>>,
@@ -114,7 +112,9 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
       extras--
       thread.instance.extras--
     }
-    give(thread, task, 'active')
+    thread.load++
+    task.holders.add(thread.instance)
+    add(thread.active, task)
   }
 
   // By partition, so that a member that must give up tasks gives up some of each subtopology.
@@ -135,37 +135,86 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
   }
 }
 
+/** It ends where no single move of a standby improves the balance, so a second run with the same input moves nothing. */
 function assignStandby(tasks: readonly Task[], threads: readonly Thread[], replicas: number): void {
-  // Tasks that have moved keep their standbys first. A new process has those as active tasks, so it can only take the others.
-  const hasStayed = ({ previous, holders }: Task) =>
-    Number(previous.active.some(({ instance }) => holders.has(instance)))
-  const stateful = tasks.filter(task => task.isStateful).sort((a, b) => hasStayed(a) - hasStayed(b))
-  const loadMax = Math.ceil((tasks.length + stateful.length * replicas) / threads.length)
-  const needsMore = (task: Task) => task.holders.size <= replicas
-
-  for (const candidates of [({ previous }: Task) => previous.standby, withState]) {
+  const stateful = tasks.filter(task => task.isStateful)
+  const byLoad = new ThreadsByLoad(threads)
+  const standbys: { readonly task: Task; thread: Thread }[] = []
+  const lacks = (task: Task) => (thread: Thread) => !task.holders.has(thread.instance)
+  const choices = [
+    (task: Task) => leastLoaded(task.previous.standby.filter(lacks(task))),
+    (task: Task) => leastLoaded(withState(task).filter(lacks(task))),
+    (task: Task) => byLoad.first(lacks(task)),
+  ]
+  for (const choose of choices) {
     for (const task of stateful) {
-      while (needsMore(task)) {
-        const thread = leastLoaded(
-          candidates(task).filter(each => each.load < loadMax && !task.holders.has(each.instance)),
-        )
+      while (task.holders.size <= replicas) {
+        const thread = choose(task)
         if (thread === undefined) break
-        give(thread, task, 'standby')
+        task.holders.add(thread.instance)
+        byLoad.change(thread, 1)
+        standbys.push({ task, thread })
       }
     }
   }
 
-  const byLoad = threads.toSorted((a, b) => a.load - b.load)
-  for (const task of stateful) {
-    while (needsMore(task)) {
-      const index = byLoad.findIndex(({ instance }) => !task.holders.has(instance))
-      const thread = byLoad[index] as Thread
-      // Swapped with the last thread of equal load, it keeps the list sorted when its load grows by one.
-      const last = lastWithLoad(byLoad, thread.load)
-      byLoad[index] = byLoad[last] as Thread
-      byLoad[last] = thread
-      give(thread, task, 'standby')
+  /** Moves standbys away from threads with more than `loadMax` tasks. False if none moved. */
+  const relieve = (loadMax: number): boolean => {
+    let hasMoved = false
+    for (const standby of standbys) {
+      const { task, thread: from } = standby
+      if (from.load <= loadMax) continue
+      task.holders.delete(from.instance)
+      const to = byLoad.first(lacks(task)) ?? from
+      if (to.load + 1 < from.load) {
+        byLoad.change(from, -1)
+        byLoad.change(to, 1)
+        standby.thread = to
+        hasMoved = true
+      }
+      task.holders.add(standby.thread.instance)
     }
+    return hasMoved
+  }
+  // The overloaded threads go first, or a thread would give up a standby and then take another.
+  relieve(Math.ceil((tasks.length + standbys.length) / threads.length))
+  while (relieve(0));
+  for (const { task, thread } of standbys) add(thread.standby, task)
+}
+
+/** Threads in rising order of their load. */
+class ThreadsByLoad {
+  readonly #threads: Thread[]
+  readonly #places: Map<Thread, number>
+
+  constructor(threads: readonly Thread[]) {
+    this.#threads = threads.toSorted((a, b) => a.load - b.load)
+    this.#places = new Map(this.#threads.map((thread, place) => [thread, place]))
+  }
+
+  first(isEligible: (thread: Thread) => boolean): Thread | undefined {
+    return this.#threads.find(isEligible)
+  }
+
+  /** The thread first swaps places with the last or the first one of equal load, which keeps the order. */
+  change(thread: Thread, by: 1 | -1): void {
+    const from = this.#places.get(thread) as number
+    const to = by === 1 ? this.#countBelow(thread.load + 1) - 1 : this.#countBelow(thread.load)
+    const other = this.#threads[to] as Thread
+    this.#threads[from] = other
+    this.#threads[to] = thread
+    this.#places.set(other, from).set(thread, to)
+    thread.load += by
+  }
+
+  #countBelow(load: number): number {
+    let [low, high] = [0, this.#threads.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((this.#threads[middle] as Thread).load < load) low = middle + 1
+      else high = middle
+    }
+    return low
   }
 }
 
@@ -178,19 +227,6 @@ function leastLoaded(threads: readonly Thread[]): Thread | undefined {
   return threads.reduce<Thread | undefined>((best, each) => (best && best.load <= each.load ? best : each), undefined)
 }
 
-function lastWithLoad(byLoad: readonly Thread[], load: number): number {
-  let [low, high] = [0, byLoad.length - 1]
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2)
-    if ((byLoad[middle] as Thread).load <= load) low = middle
-    else high = middle - 1
-  }
-  return low
-}
-
-function give(thread: Thread, task: Task, role: Role): void {
-  const partitions = thread[role].get(task.subtopologyId) ?? new Set()
-  thread[role].set(task.subtopologyId, partitions.add(task.partition))
-  thread.load++
-  task.holders.add(thread.instance)
+function add(tasks: Map<string, Set<number>>, { subtopologyId, partition }: Task): void {
+  tasks.set(subtopologyId, (tasks.get(subtopologyId) ?? new Set<number>()).add(partition))
 }

@@ -1,0 +1,49 @@
+/** The key and the value of one type of record of a group by heartbeats. As in Kafka 4.3, every value is flexible and has version 0. */
+import { type Body, type Draft, type Message, message, string, type Table } from '../../../wire/messages/schema.ts'
+import { ProtocolError } from '../../../wire/protocol-error.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import { decodeRecordPart, encodeRecordPart } from '../model/offsets-format.ts'
+
+interface RecordTable<K extends Message, V extends Message> {
+  readonly type: number
+  readonly key: K
+  readonly value: V
+}
+
+export const groupKey = { groupId: string }
+export const memberKey = { groupId: string, memberId: string }
+
+/** `name` is Kafka's, without `Key` or `Value`. */
+export function recordTable<const K extends Table, const V extends Table>(
+  type: number,
+  name: string,
+  key: K,
+  value: V,
+) {
+  const common = { apiKey: type, versions: [0, 0] } as const
+  return {
+    type,
+    key: message({ ...common, name: `${name}Key`, flexibleSince: Number.POSITIVE_INFINITY, body: key }),
+    value: message({ ...common, name: `${name}Value`, flexibleSince: 0, body: value }),
+  }
+}
+
+export function encodeRecord<K extends Message, V extends Message>(
+  table: RecordTable<K, V>,
+  key: Draft<K> & { readonly groupId: string },
+  value: Draft<V> | null,
+): KindRecord {
+  return {
+    of: 'kind',
+    groupId: key.groupId,
+    type: table.type,
+    key: encodeRecordPart(table.key, 0, table.type, key),
+    value: value === null ? null : encodeRecordPart(table.value, 0, 0, value),
+  }
+}
+
+/** Throws a `ProtocolError`. */
+export function decodeValue<V extends Message>(table: RecordTable<Message, V>, value: Buffer): Body<V> {
+  if (value.length < 2) throw new ProtocolError('a value is too short for its version')
+  return decodeRecordPart(table.value, value.readInt16BE(0), value)
+}

@@ -1,0 +1,12 @@
+/** Streams groups as the coordinator knows them. */
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
+import type { GroupKind } from '../model/membership.ts'
+import { newStreamsGroup, type StreamsGroup } from './protocol.ts'
+import { streamsTables } from './records.ts'
+
+export const streamsKind: GroupKind<StreamsGroup> = {
+  type: 'streams',
+  recordTypes: Object.values(streamsTables).map(({ type }) => type),
+  create: (groupId, parts) =>
+    newStreamsGroup(groupId, { topics: parts.storage, config: () => groupConfigOf(parts, groupId).streams }),
+}

@@ -1,0 +1,31 @@
+/** Tasks as the core of groups has them: the key of an assignment is a role and a subtopology id, and its numbers are partitions. */
+import { type Assignment, assignmentOf, type HeldAssignment, indexesOf } from '../heartbeat/assignment.ts'
+
+export type Role = 'active' | 'standby'
+
+/** As requests, responses and records list tasks. */
+export interface TaskIds {
+  readonly subtopologyId: string
+  readonly partitions: readonly number[]
+}
+
+export const keyOf = (role: Role, subtopologyId: string): string => `${role}:${subtopologyId}`
+export const roleOf = (key: string): Role => (key.startsWith('active:') ? 'active' : 'standby')
+export const subtopologyOf = (key: string): string => key.slice(key.indexOf(':') + 1)
+
+export function tasksIn(assignment: Assignment | HeldAssignment, role: Role): TaskIds[] {
+  return [...assignment.keys()]
+    .filter(key => roleOf(key) === role)
+    .sort()
+    .map(key => ({ subtopologyId: subtopologyOf(key), partitions: indexesOf(assignment.get(key) ?? new Set()) }))
+}
+
+export function taskLists(assignment: Assignment | HeldAssignment) {
+  return { activeTasks: tasksIn(assignment, 'active'), standbyTasks: tasksIn(assignment, 'standby'), warmupTasks: [] }
+}
+
+export function assignmentFrom(active: readonly TaskIds[], standby: readonly TaskIds[]): Assignment {
+  const keyed = (role: Role, lists: readonly TaskIds[]) =>
+    lists.map(({ subtopologyId, partitions }) => [keyOf(role, subtopologyId), partitions] as const)
+  return assignmentOf([...keyed('active', active), ...keyed('standby', standby)])
+}
