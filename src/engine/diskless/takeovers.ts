@@ -12,7 +12,7 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
-import { askAgain } from '../../objects/retry.ts'
+import { retryingStore } from '../../objects/retry.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { decided } from '../tiering/parts.ts'
 import { type DisklessParts, whenStored } from './parts.ts'
@@ -143,12 +143,12 @@ export class Takeovers {
       const advice = 'put the object back, or start a node with --accept-data-loss to continue without its records'
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
-    const store = this.#patient(storeFor('journal'))
+    const store = this.#retrying(storeFor('journal'))
     // A node from an old backup gives names that the newer history has used. Nothing of its metadata is ever stored.
     const put: JournalStore['put'] = (...request) => stored.then(() => store.put(...request))
     const stores = {
       store: { ...store, put },
-      journalStore: journalStore && this.#patient(journalStore),
+      journalStore: journalStore && this.#retrying(journalStore),
     }
     const taken = await takeOverJournal({ clusterId, ...stores, nextName, onLoss }, journal, pending)
     await stored
@@ -175,15 +175,9 @@ export class Takeovers {
     }
   }
 
-  #patient(store: ObjectStore): JournalStore {
-    const ask = <T>(request: () => Promise<T>) =>
-      askAgain(request, (waitMs, error) =>
-        waitMs > retryMsMax ? Promise.reject(error) : this.#parts.life.sleep(waitMs),
-      )
-    return {
-      put: (...args) => ask(() => store.put(...args)),
-      get: (...args) => ask(() => store.get(...args)),
-      list: (...args) => ask(() => store.list(...args)),
-    }
+  #retrying(store: ObjectStore): JournalStore {
+    return retryingStore(store, (waitMs, error) =>
+      waitMs > retryMsMax ? Promise.reject(error) : this.#parts.life.sleep(waitMs),
+    )
   }
 }

@@ -15,9 +15,10 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import type { RestoreIo } from '../../objects/restore-io.ts'
+import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { type Decision, decide, listenMs, overdueMs, type StoredCluster } from './decision.ts'
 import { emptyDirectory, statelessIdentity } from './directory.ts'
-import { findCluster, foundCluster, mustBeStateless, patientStore, storedCluster } from './store.ts'
+import { findCluster, foundCluster, mustBeStateless, storedCluster } from './store.ts'
 
 /**
  * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `older`: the
@@ -49,7 +50,7 @@ const storeRetryMsMax = 1000
 
 /** Rejects with the reason of `signal`, and with `CONFIG` for what an operator has to correct. */
 export async function enterStateless(given: EntryParts): Promise<Entry> {
-  const parts = withPatience(given)
+  const parts = withRetries(given)
   const { disk, store, neighbors, discard, named, info } = parts
   const identity = await statelessIdentity(disk)
   if (identity !== null) {
@@ -84,15 +85,17 @@ export async function identityOf(
   })
 }
 
-function withPatience(parts: EntryParts): EntryParts {
+function withRetries(parts: EntryParts): EntryParts {
   const { clock, signal } = parts
   let said = ''
   const onWait = (until: string) => {
     if (until !== said) parts.onWait(until)
     said = until
   }
-  const store = patientStore(parts.store, async (waitMs, why) => {
-    if (!said.startsWith('the object store')) onWait(`the object store must respond (${why})`)
+  const store = retryingStore(parts.store, async (waitMs, error) => {
+    if (needsOperator(error))
+      throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}`, error)
+    if (!said.startsWith('the object store')) onWait(`the object store must respond (${error.message})`)
     await sleep(clock, Math.min(waitMs, storeRetryMsMax))
     signal.throwIfAborted()
   })

@@ -10,25 +10,8 @@ import { whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { type ClusterId, metadataCopyKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
-import { askAgain } from '../../objects/retry.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { StoredCluster } from './decision.ts'
-
-/** Waits for a store that is busy or away, until `wait` rejects. What only an operator can correct is a `CONFIG` error. */
-export function patientStore(store: ObjectStore, wait: (waitMs: number, why: string) => Promise<void>): ObjectStore {
-  const ask = <T>(request: () => Promise<T>) =>
-    askAgain(request, (waitMs, error) => {
-      if (error.code !== 'STORE_DENIED' && error.code !== 'STORE_UNFIT') return wait(waitMs, error.message)
-      throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}`, error)
-    })
-  return {
-    put: (...request) => ask(() => store.put(...request)),
-    get: (...request) => ask(() => store.get(...request)),
-    list: (...request) => ask(() => store.list(...request)),
-    remove: keys => ask(() => store.remove(keys)),
-    close: () => store.close(),
-  }
-}
 
 /** Null for an empty store. Of several clusters it takes the one that the operator has `named`, that of a running `neighbor`, or the only stateless one. */
 export async function findCluster(

@@ -18,7 +18,7 @@ import { loadWhole } from '../../log/whole-file.ts'
 import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
-import { askAgain, firstWaitMs } from '../../objects/retry.ts'
+import { firstWaitMs, needsOperator, retryingStore } from '../../objects/retry.ts'
 import { whileAlive } from '../../platform/clock.ts'
 import { volumeOf } from '../../platform/store/open.ts'
 import type { Logger } from '../logging/log.ts'
@@ -53,7 +53,7 @@ export async function settleStore(parts: RestoreParts): Promise<void> {
   if (!settings.restore && !settings.takeOver && !settings.acceptDataLoss) return
   const own = await ownDirectory(disk)
   if (settings.restore && (await isToBeRestored(settings, disk, own))) {
-    await restore({ ...parts, store: new PatientStore(parts) })
+    await restore({ ...parts, store: awaitedStore(parts) })
   } else if (own !== null && (settings.takeOver || settings.acceptDataLoss)) await goOn(parts, own)
 }
 
@@ -191,41 +191,12 @@ async function goOn(parts: RestoreParts, own: OwnDirectory): Promise<void> {
 }
 
 /** Waits for a store that is busy or away, as long as the process is wanted, and says so. */
-class PatientStore implements ObjectStore {
-  readonly #parts: RestoreParts
-
-  constructor(parts: RestoreParts) {
-    this.#parts = parts
-  }
-
-  put(...asked: Parameters<ObjectStore['put']>) {
-    return this.#ask(store => store.put(...asked))
-  }
-
-  get(...asked: Parameters<ObjectStore['get']>) {
-    return this.#ask(store => store.get(...asked))
-  }
-
-  list(...asked: Parameters<ObjectStore['list']>) {
-    return this.#ask(store => store.list(...asked))
-  }
-
-  remove(...asked: Parameters<ObjectStore['remove']>) {
-    return this.#ask(store => store.remove(...asked))
-  }
-
-  async close(): Promise<void> {}
-
-  #ask<T>(attempt: (store: ObjectStore) => Promise<T>): Promise<T> {
-    const { store, clock, signal, log, onWait } = this.#parts
-    const ask = () => attempt(store)
-    return askAgain(ask, async (waitMs, error) => {
-      // Whoever starts it can mend that, and is waiting.
-      if (error.code === 'STORE_DENIED' || error.code === 'STORE_UNFIT') throw error
-      if (waitMs === firstWaitMs) log.warn({ component: 'restore' }, `waiting for the store: ${error.message}`)
-      onWait(`the object store responds (${error.message})`)
-      await whileAlive(() => sleep(clock, waitMs))
-      signal.throwIfAborted()
-    })
-  }
+function awaitedStore({ store, clock, signal, log, onWait }: RestoreParts): ObjectStore {
+  return retryingStore(store, async (waitMs, error) => {
+    if (needsOperator(error)) throw error
+    if (waitMs === firstWaitMs) log.warn({ component: 'restore' }, `waiting for the store: ${error.message}`)
+    onWait(`the object store responds (${error.message})`)
+    await whileAlive(() => sleep(clock, waitMs))
+    signal.throwIfAborted()
+  })
 }

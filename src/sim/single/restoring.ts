@@ -8,7 +8,7 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
-import { askAgain } from '../../objects/retry.ts'
+import { retryingStore } from '../../objects/retry.ts'
 
 interface RestoreParts {
   readonly store: ObjectStore
@@ -17,24 +17,13 @@ interface RestoreParts {
   readonly random: Random
 }
 
-export async function restoreEmptyDisk({ store, disk, clock, random }: RestoreParts): Promise<void> {
-  if ((await loadIdentity(disk)) !== null || (await disk.list('journal')).length > 0) return
-  const patient = patientStore(store, clock)
-  const [clusterId] = await clustersIn(patient)
-  if (clusterId === undefined) return
-  const io = { store: patient, disk, random, nowMs: clock.nowMs(), outcomes: new StoredOutcomes(), warn: () => {} }
-  await restoreDisk(io, clusterId, null)
-}
-
 const pauseMs = 100
 
-function patientStore(store: ObjectStore, clock: Clock): ObjectStore {
-  const until = <T>(ask: () => Promise<T>): Promise<T> => askAgain(ask, () => sleep(clock, pauseMs))
-  return {
-    put: (...request) => until(() => store.put(...request)),
-    get: (...request) => until(() => store.get(...request)),
-    list: (...request) => until(() => store.list(...request)),
-    remove: keys => until(() => store.remove(keys)),
-    close: () => store.close(),
-  }
+export async function restoreEmptyDisk({ store, disk, clock, random }: RestoreParts): Promise<void> {
+  if ((await loadIdentity(disk)) !== null || (await disk.list('journal')).length > 0) return
+  const retrying = retryingStore(store, () => sleep(clock, pauseMs))
+  const [clusterId] = await clustersIn(retrying)
+  if (clusterId === undefined) return
+  const io = { store: retrying, disk, random, nowMs: clock.nowMs(), outcomes: new StoredOutcomes(), warn: () => {} }
+  await restoreDisk(io, clusterId, null)
 }
