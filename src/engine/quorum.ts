@@ -9,14 +9,20 @@ import type { Quorum, QuorumMember, Storage } from './api/storage.ts'
 /** Nodes that have just started are let in among the voters in far less. */
 const votesMsMax = 10_000
 
-/** Until every node votes, or is a learner beside enough voters. A node that is down is not waited for. */
+/**
+ * Until every node votes, or is a learner beside enough voters. A node that is down is not waited for. Neither is a stateless node that has
+ * not registered: a restart from the store needs only a majority of the founders, and its metadata does not know the others.
+ */
 export async function whenAllVote(
   clock: Clock,
   engine: { readonly node: Node } & Pick<Storage, 'nodeId' | 'onChange'>,
 ): Promise<void> {
   const { node, nodeId } = engine
-  const hasPlace = (nodeId: NodeId) =>
-    isSeated(node.metadata, node.raft.membership, nodeId) || node.metadata.nodes.get(nodeId)?.isUp === false
+  const hasPlace = (nodeId: NodeId) => {
+    const record = node.metadata.nodes.get(nodeId)
+    if (record === undefined) return node.metadata.isStateless && nodeId !== engine.nodeId
+    return !record.isUp || isSeated(node.metadata, node.raft.membership, nodeId)
+  }
   const { promise: allVote, resolve } = Promise.withResolvers<void>()
   const look = () => {
     if ([nodeId, ...node.others].every(hasPlace)) resolve()
