@@ -11,6 +11,7 @@ import { StartCheck } from '../platform/store/start-check.ts'
 import type { Admitted } from '../wire/peer-join.ts'
 import { Backend, type BackendOptions } from './backend.ts'
 import type { ClusterPlace } from './cluster.ts'
+import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
 import type { PeerTransport } from './peers/transport.ts'
@@ -97,6 +98,7 @@ export class OpenEngine {
       const isJoining = this.#checksStoreEarly && this.#parts.cluster?.identity.isGuest === true
       const known = { url: this.#storeUrl, knownUrl: this.#backend.engine.node.metadata.storeUrl, isJoining }
       await check.settle(known, signal, what => log.warn({ component: 'store' }, what))
+      if (known.knownUrl === '') await this.#warnOfStatelessCluster()
       this.#storeChecked.resolve()
     }
     if (settings.store === null) refuseWithoutStore(this.#backend.engine.node.metadata)
@@ -115,6 +117,16 @@ export class OpenEngine {
   get #storeUrl(): string {
     const { store } = this.#startup.settings
     return store === null ? '' : storeText(store)
+  }
+
+  /** Only a node that founds an ordinary cluster can have forgotten the flag: any other finds its mode in its directory or at its peers. */
+  async #warnOfStatelessCluster(): Promise<void> {
+    const { settings, log } = this.#startup
+    const { store } = this.#parts
+    const isFounding = settings.cluster?.join === undefined && this.#backend.engine.node.metadata.topics.size === 0
+    if (store === null || settings.isStateless === true || !isFounding) return
+    const warning = await forgottenStatelessWarning(store)
+    if (warning !== null) log.warn({ component: 'store' }, warning)
   }
 
   #beginStoreCheck(): void {

@@ -51,6 +51,8 @@ export interface ListenerParts {
   readonly backend: () => Backend
   readonly authenticator: Authenticator
   readonly sendsFiles: () => boolean
+  /** Asked when the listeners close: false where waiting for requests in flight would only delay their clients' retries. */
+  readonly canFinishRequests: () => boolean
   /** Called as soon as the Kafka listeners are bound. */
   readonly onKafka: (kafka: KafkaDoors) => void
 }
@@ -80,6 +82,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   const { settings, host, log, loginLog, onFatal, opened } = startup
   const { http, tls, backend, authenticator, sendsFiles } = parts
   const broker = () => backend().broker
+  const graceMs = () => (parts.canFinishRequests() ? graceMsMax : 0)
   // A node of a cluster first has to learn the current metadata, or it would tell clients that their topics are gone.
   const opensLater = settings.cluster !== null
   const service = host.service(broker)
@@ -99,11 +102,11 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   })
   parts.onKafka(kafka)
   // Both at once: the requests of members that wait for their group are in flight until the broker answers them.
-  opened.defer(() => Promise.all([kafka.close(graceMsMax), broker().close()]))
+  opened.defer(() => Promise.all([kafka.close(graceMs()), broker().close()]))
 
   const text = await openOptional(settings.textPort, log, port => openText(startup, parts, port, opensLater))
   if (text !== null) {
-    opened.defer(() => text.close(graceMsMax))
+    opened.defer(() => text.close(graceMs()))
     http?.webSocket('/text', text.webSocketRoute)
   }
 

@@ -124,6 +124,7 @@ export class Server implements AsyncDisposable {
       backend: () => engine.backend,
       authenticator,
       sendsFiles: () => addOns?.lent?.isOn === true,
+      canFinishRequests: () => stateless?.isDiscarded !== true,
       onKafka: bound => {
         kafka = bound
       },

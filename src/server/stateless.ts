@@ -22,6 +22,8 @@ export interface Reopening {
 }
 
 export class StatelessNode {
+  /** The node has given up its directory, and completes no request any more. */
+  isDiscarded = false
   readonly #startup: Startup
   readonly #store: ObjectStore
   readonly #disk: Disk
@@ -93,6 +95,7 @@ export class StatelessNode {
         log.warn({ component: 'stateless' }, `${why}; this node closes its connections and starts again`)
         // There is nobody to hand anything over to.
         engine.node.end()
+        this.isDiscarded = true
         this.#reopening.onDiscard(discard)
       },
     })

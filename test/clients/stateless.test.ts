@@ -3,9 +3,13 @@ import assert from 'node:assert/strict'
 import { cp, mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { apis } from '../../src/wire/api-keys.ts'
+import { buildBatch } from '../../src/wire/build-batch.ts'
 import { Cli } from '../support/cli.ts'
+import { ConnectionClosed, KafkaClient } from '../support/kafka-client.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../support/tidelog.ts'
+import { eventually, soonMs, within } from '../support/waiting.ts'
 
 const configExit = 78
 const waitMs = 60_000
@@ -57,10 +61,23 @@ describe('--stateless', () => {
     await before.text(['topic', 'create', 'orders'])
     await before.text(['produce', 'orders'], 'one\ntwo\n')
     assert.equal(await before.text(['consume', 'orders', '--group', 'billing', '-n', '1']), 'one\n')
+    await using producer = await KafkaClient.connect(fourth.port)
+    const assignments = [{ partitionIndex: 0, brokerIds: [4] }]
+    const topics = [{ name: 'busy', numPartitions: -1, replicationFactor: -1, assignments, configs: [] }]
+    assert.equal((await producer.call(apis.createTopics, 7, { topics })).topics[0]?.errorMessage, null)
+    const send = () => producer.produce('busy', 0, buildBatch([{ value: 'x' }]), { timeoutMs: waitMs })
+    await eventually(waitMs, 'a record at node 4', async () => (await send()).error === 'NONE')
+    // Its last request can get no response: the journal is sealed, and the node has no controller.
+    const isDropped = assert.rejects(async () => {
+      for (;;) await send()
+    }, ConnectionClosed)
     await at.wipe(...founders)
 
-    const again = await ready(founder(1), founder(2), founder(3))
-    assert.match(again.map(node => node.stderr).join(), /back from the store: 2 topics, nothing missing/)
+    const again = [founder(1), founder(2), founder(3)] as const
+    await fourth.logs(/closes its connections and starts again/, waitMs)
+    await within(soonMs, 'the end of the connection', isDropped)
+    await ready(...again)
+    assert.match(again.map(node => node.stderr).join(), /back from the store: 3 topics, nothing missing/)
     const after = cliAt(again[1])
     await after.text(['produce', 'orders'], 'three\n')
     assert.equal(await after.text(['consume', 'orders', '--group', 'billing', '-n', '2']), 'two\nthree\n')
@@ -100,16 +117,24 @@ describe('--stateless', () => {
     assert.deepEqual(await readdir(ordinary.dataDir), files)
   })
 
-  it('takes the stateless cluster of a store in which a start without --stateless has founded another', async () => {
+  it('warns of a start that forgot the flag, and finds its cluster beside the one that this has founded', async () => {
     await using at = await site()
     const [first] = await ready(at.spawn('node', ...at.stateless()))
     await cliAt(first).text(['topic', 'create', 'orders'])
+    await cliAt(first).text(['produce', 'orders'], 'one\n')
     await at.wipe(first)
     const [mistaken] = await ready(at.spawn('node', '--store', at.pathOf('store')))
+    await mistaken.logs(
+      /"level":"warn".*has the stateless cluster .* start with --stateless and an empty data directory/,
+    )
+    await cliAt(mistaken).text(['topic', 'create', 'orders'])
+    await cliAt(mistaken).text(['produce', 'orders'], 'mistaken\n')
     await mistaken.stop()
     await at.wipe(mistaken)
     const [again] = await ready(at.spawn('node', ...at.stateless()))
     assert.match(again.stderr, /back from the store: 1 topic, nothing missing/)
+    assert.equal(await cliAt(again).text(['consume', 'orders', '-n', '1']), 'one\n')
+    assert.doesNotMatch(first.stderr + again.stderr, /has the stateless cluster/)
   })
 
   it('stops a standalone node when a second one has started from its store', async () => {
