@@ -2,6 +2,8 @@
 import type { Edit } from '../../single/mutant-list.ts'
 
 const writer = 'src/engine/diskless/journal-writer.ts'
+const gatherer = 'src/engine/diskless/gatherer.ts'
+const changes = 'src/cluster/journal-changes.ts'
 const takeover = 'src/objects/journal/takeover.ts'
 
 const planted = (scenario: string, name: string, ...edits: Edit[]) => ({
@@ -79,7 +81,7 @@ export const disklessMutants = [
     replace: '.stored.when(0,',
   }),
   planted('wiped', 'deletes trimmed objects as soon as Raft has committed the trim', {
-    file: 'src/engine/diskless/gatherer.ts',
+    file: gatherer,
     find: 'await whenStored(this.#parts)',
     replace: '',
   }),
@@ -93,8 +95,22 @@ export const disklessMutants = [
     find: 'return producersAtEnd(archive.reverse(),',
     replace: 'return producersAtEnd([],',
   }),
+  planted(
+    'late-trims',
+    'goes on trimming a closed journal',
+    { file: changes, find: "if (journal?.state !== 'open') return refused(", replace: 'if (!journal) return refused(' },
+    { file: gatherer, find: "if (record()?.state !== 'open') throw", replace: 'if (!record()) throw' },
+  ),
+  // A start deletes the files of cache copies. What can be trusted wrongly is the metadata that names them, and their open journal.
+  planted(
+    'restarts',
+    'trusts its cache copies after a start',
+    { file: 'src/cluster/chain-changes.ts', find: '  if (isStored(segment)) return partition\n', replace: '' },
+    { file: 'src/chain/resume.ts', find: ' || isStored(open)) return', replace: ') return' },
+    { file: changes, find: 'node?.isUp === true && node.incarnation === incarnation', replace: 'node?.isUp === true' },
+  ),
   planted('wiped', 'condemns shared objects that ranges lie in', {
-    file: 'src/cluster/journal-changes.ts',
+    file: changes,
     find: 'if (journals.isUsed(id)) continue',
     replace: '',
   }),

@@ -2,7 +2,7 @@
 import type { Prng } from '../../../base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
-import type { Topic } from '../../../cluster/metadata.ts'
+import type { Metadata, Topic } from '../../../cluster/metadata.ts'
 import { archiveSettings } from '../../../config/tiering-settings.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import {
@@ -128,6 +128,43 @@ async function killAfterMove(run: NodesRun): Promise<void> {
   if (await run.until(() => partition()?.writer !== before.writer, 2000)) run.count('writers killed after a move')
   await run.pass(run.prng.pick([0, 300]) * run.prng.float())
   await replaceDisk(run, before.writer)
+}
+
+/** The writer is back before the controller has missed it. */
+async function restartWriter(run: NodesRun): Promise<void> {
+  const journal = await nextPut(run)
+  if (journal === null) return
+  await run.pass(100 * run.prng.float())
+  if (run.prng.chance(0.3)) await run.stop(journal.nodeId)
+  else run.losePower(journal.nodeId)
+  run.count('writers restarted at once')
+  run.start(journal.nodeId)
+  await run.until(() => run.machine(journal.nodeId).life?.isServing === true, startLimitMs)
+}
+
+/** The put of a shared object hangs while its writer is wrongly suspected. The trim that follows it comes during or just after the takeover. */
+async function delayTrim(run: NodesRun): Promise<void> {
+  const bucket = bucketOf(run)
+  const journal = await nextPut(run)
+  if (journal === null) return
+  const woken = Promise.withResolvers<void>()
+  let isHeld = false
+  bucket.intercept = ({ kind, key }) => {
+    if (isHeld || kind !== 'put' || !key.includes(`/b/${journal.id}/`)) return null
+    isHeld = true
+    return { until: woken.promise, isAfter: run.prng.chance(0.5) }
+  }
+  if (await run.until(() => isHeld, 4000)) {
+    const stateIn = (metadata?: Metadata | null) => metadata?.journals.records.get(journal.id)?.state ?? 'taken in'
+    run.part([journal.nodeId])
+    await run.until(() => stateIn(run.metadata) !== 'open', 5000)
+    run.heal()
+    const wanted = run.prng.pick([['taken in'], ['taken in'], ['closed', 'taken in']])
+    const isSeen = () => wanted.includes(stateIn(run.machine(journal.nodeId).life?.engine?.node.metadata))
+    if (await run.until(isSeen, 8000)) run.count('trims delayed until their journal was closed')
+  }
+  bucket.intercept = null
+  woken.resolve()
 }
 
 async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
@@ -283,6 +320,20 @@ export const disklessScenarios: readonly NodesScenario[] = [
       'takeovers are killed after any step or run twice; a writer loses its disk just after a move; with transactions',
     hasTransactions: true,
     run: troubles([disturbTakeover, killAfterMove], 4),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-late-trims',
+    title: 'a writer that was wrongly suspected comes to trim its journal during or after the takeover',
+    run: troubles([delayTrim], 4),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-restarts',
+    title: 'writers restart at once, and the main topic changes to replicated and back; with transactions and groups',
+    hasTransactions: true,
+    hasGroups: true,
+    run: troubles([restartWriter, restartWriter, switchFlush], 5),
   },
   {
     ...stored,
