@@ -7,11 +7,13 @@ import { eventually } from '../../test/support/waiting.ts'
 import type { Broker } from '../harness/broker.ts'
 
 const leaderMsMax = 30_000
+/** A fetch that does not wait may come back empty while the broker reads from its object store. */
+const storeMsMax = 20_000
 
 export async function storedIn({ host, port }: Broker, topic: string, partition: number): Promise<StoredBatch[]> {
   const leader = await leaderOf(host, port, topic, partition)
   await using client = await KafkaClient.connect(leader.port, leader.host)
-  return await client.readAll(topic, partition)
+  return await client.readAll(topic, partition, 0, storeMsMax)
 }
 
 export async function leaderOf(host: string, port: number, topic: string, partition: number) {
@@ -38,9 +40,9 @@ export async function committedRecords(
   await using client = await KafkaClient.connect(leader.port, leader.host)
   const found: StoredRecord[] = []
   const aborted = new Map<bigint, number[]>()
-  for (let offset = 0; ; ) {
+  for (let offset = 0, maxWaitMs = 0; ; ) {
     const answer = await client.call(apis.fetch, 12, {
-      maxWaitMs: 0,
+      maxWaitMs,
       minBytes: 1,
       isolationLevel: 1,
       topics: [{ topic, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: 16 << 20 }] }],
@@ -48,7 +50,9 @@ export async function committedRecords(
     const read = answer.responses[0]!.partitions[0]!
     if (read.errorCode !== 0) throw new Error(`${topic}-${partition}: ${kafkaErrorName(read.errorCode)}`)
     const batches = parseBatches(Buffer.concat(read.records?.chunks ?? []))
-    if (batches.length === 0) return found
+    if (batches.length === 0 && offset >= read.lastStableOffset) return found
+    if (batches.length === 0 && maxWaitMs > 0) throw new Error(`${topic}-${partition} has nothing at ${offset}`)
+    maxWaitMs = batches.length === 0 ? storeMsMax : 0
     for (const { producerId, firstOffset } of read.abortedTransactions ?? []) {
       const of = aborted.get(BigInt(producerId)) ?? []
       if (!of.includes(firstOffset)) aborted.set(BigInt(producerId), [...of, firstOffset])

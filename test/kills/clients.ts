@@ -46,6 +46,7 @@ export class Clients {
   readonly #runs: readonly { stop(): void; readonly ended: Promise<void> }[]
   readonly #listeners
   readonly #ledgerReader: LedgerReader
+  #countsBefore = new Map<string, number>()
 
   constructor(fleet: Brokers, prng: Prng, note: (what: string) => void) {
     const { address } = fleet
@@ -61,12 +62,15 @@ export class Clients {
 
   /** Waits until each client has had another acknowledgement. */
   async progress(): Promise<void> {
-    const before = this.#counts()
-    const stalled = () =>
-      [...this.#counts()].filter(([name, count]) => count === before.get(name)).map(([name]) => name)
-    await eventually(progressMsMax, 'progress', () => stalled().length === 0, 100).catch(error => {
-      throw new Error(`${(error as Error).message}: ${stalled().join(', ')}`)
+    this.#countsBefore = this.#counts()
+    await eventually(progressMsMax, 'progress', () => this.stalled.length === 0, 100).catch(error => {
+      throw new Error(`${(error as Error).message}: ${this.stalled.join(', ')}`)
     })
+  }
+
+  /** The clients for which `progress` waits. */
+  get stalled(): string[] {
+    return [...this.#counts()].filter(([name, count]) => count === this.#countsBefore.get(name)).map(([name]) => name)
   }
 
   stop(): void {

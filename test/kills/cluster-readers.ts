@@ -13,6 +13,8 @@ type Leaders = Pick<Machines, 'leaderOf'>
 export const kcatPatience = ['-m', '60']
 
 const readMsMax = 30_000
+/** For one fetch of records that are in the object store. */
+const storeMsMax = 10_000
 
 /** Everything that there is, as the nodes that are up tell it. */
 export async function readWhole(cluster: Leaders, logs: readonly ReadLog[]): Promise<void> {
@@ -28,7 +30,7 @@ export async function readPartition(cluster: Leaders, { topic, partition }: Plac
     try {
       await using client = await KafkaClient.connect((await cluster.leaderOf(topic, partition)).port)
       const earliest = await client.earliest(topic, partition)
-      return { earliest, batches: await client.readAll(topic, partition, earliest) }
+      return { earliest, batches: await client.readAll(topic, partition, earliest, storeMsMax) }
     } catch (error) {
       // Whoever led is just being followed by another.
       why = error

@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Consumer, Kafka, logLevel } from 'kafkajs'
-import { leave, lostCoordinator, runOn } from '../support/kafkajs.ts'
+import { leave, lostCoordinator, runOn, usedSeedTooEarly } from '../support/kafkajs.ts'
 import { within } from '../support/waiting.ts'
 import type { Positions } from './positions.ts'
 
@@ -40,11 +40,21 @@ export function consumeWithKafkajs(address: string, positions: Positions, rests 
   }
 
   const produce = async () => {
-    const producer = kafka.producer({ allowAutoTopicCreation: false })
-    await producer.connect()
+    const newProducer = async () => {
+      const producer = kafka.producer({ allowAutoTopicCreation: false })
+      await producer.connect()
+      return producer
+    }
+    let producer = await newProducer()
     connected()
     while (!stopped) {
-      await producer.send({ topic, messages: Array.from({ length: 6 }, (_, i) => ({ value: `${i}` })) })
+      try {
+        await producer.send({ topic, messages: Array.from({ length: 6 }, (_, i) => ({ value: `${i}` })) })
+      } catch (error) {
+        if (!usedSeedTooEarly(error)) throw new Error('the producer of the group gave up', { cause: error })
+        await producer.disconnect()
+        producer = await newProducer()
+      }
       await sleep(20 * rests)
     }
     await producer.disconnect()
@@ -53,7 +63,7 @@ export function consumeWithKafkajs(address: string, positions: Positions, rests 
   const consume = async (consumer: Consumer) => {
     const crashed = new Promise<never>((_, reject) => {
       consumer.on(consumer.events.CRASH, ({ payload }) => {
-        if (!payload.restart && !lostCoordinator(payload.error))
+        if (!payload.restart && !lostCoordinator(payload.error) && !usedSeedTooEarly(payload.error))
           reject(new Error('a consumer gave up', { cause: payload.error }))
       })
     })

@@ -19,10 +19,11 @@ import { Machines } from '../support/machines.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { steadyPort } from '../support/tidelog.ts'
-import { eventually, within } from '../support/waiting.ts'
+import { eventually } from '../support/waiting.ts'
 import { Clients, topics } from './clients.ts'
 import { type Scene, start, statelessFaults, wipe } from './stateless-faults.ts'
 import { Marks } from './stateless-marks.ts'
+import { Story, stopwatch } from './story.ts'
 import { tableSet } from './table.ts'
 
 const { KILLS_CYCLES = 50, KILLS_SEED = Date.now() % 1_000_000_000, KILLS_FAULT = '', KILLS_SET = '' } = process.env
@@ -55,51 +56,51 @@ const skip = skipWithoutS3 || withoutKcat
 it(`stateless nodes lose and repeat nothing in ${cycles} faults (KILLS_SEED=${seed})`, { skip }, async test => {
   assert.ok(faults.length > 0, `no fault has "${KILLS_FAULT}" in its name`)
   const prng = new Prng(seed)
-  const story: string[] = []
-  const note = (what: string) => story.push(`${new Date().toISOString()} ${what}`)
+  const story = new Story()
+  const { note } = story
+  story.tell(`KILLS_SEED=${seed}`)
   await using dir = await tempDir()
   await using store = await S3Server.start(join(dir.path, 's3'))
-  await using cluster = await startCluster(dir.path, store)
+  await using cluster = await story.step('the first start', startCluster(dir.path, store))
   try {
     const { address } = cluster
     const brokers = { address, runningAddress: address, leaderOf: cluster.leaderOf.bind(cluster) }
     const clients = new Clients(brokers, prng.fork(), note)
     const marks = new Marks(cluster)
+    const progress = () => story.step('all clients to continue', clients.progress(), () => clients.stalled.join(', '))
     const strike = async () => {
-      await clients.progress()
+      await progress()
       for (let cycle = 0, left: typeof faults = []; cycle < cycles; cycle++) {
         if (left.length === 0) left = cycle === 0 ? [...faults] : shuffled(faults, prng)
         const [name, fault] = left.shift() as (typeof faults)[number]
         const nodes = shuffled(cluster.nodes, prng) as unknown as Scene['nodes']
-        await marks.add()
+        await story.step('a new user, ACL and offset', marks.add())
         note(`${name}; order of nodes: ${nodes.map(({ nodeId }) => nodeId)}`)
-        const startMs = performance.now()
-        const seconds = () => ((performance.now() - startMs) / 1000).toFixed(1)
-        await fault({ nodes, store, prng })
-        await ready(cluster)
+        const seconds = stopwatch()
+        await story.step(`the end of the fault "${name}"`, fault({ nodes, store, prng }), () => lastLines(cluster))
+        await ready(cluster, story)
         const served = seconds()
-        note('ready')
-        await marks.check()
-        await clients.progress()
-        // A diagnostic would appear only at the end, many minutes later.
-        console.log(`${cycle + 1}. ${name}: ready after ${served} s, all clients continue after ${seconds()} s`)
+        await story.step('the users, ACLs and offsets', marks.check())
+        await progress()
+        story.tell(`${cycle + 1}. ${name}: ready after ${served} s, all clients continue after ${seconds()} s`)
       }
     }
     await Promise.race([strike(), clients.ended]).finally(() => clients.stop())
-    await within(waitMs, 'the end of the clients', clients.ended)
+    await story.step('the end of the clients', clients.ended)
     test.diagnostic(`acknowledged: ${clients.summary}`)
 
-    const anomalies = await clients.judgeStored()
-    note('everything is read again from empty directories')
+    const anomalies = await story.step('the reading of all records', clients.judgeStored())
+    story.tell('everything is read again from empty directories')
     await wipe(cluster.nodes)
-    await start(cluster.nodes)
-    await ready(cluster)
-    anomalies.push(...(await clients.judgeStored()), ...(await clients.judgeHeard()))
+    await story.step('the last start', start(cluster.nodes), () => lastLines(cluster))
+    await ready(cluster, story)
+    anomalies.push(...(await story.step('the reading of all records', clients.judgeStored())))
+    anomalies.push(...(await story.step('the consumers to reach the end', clients.judgeHeard())))
     for (const anomaly of anomalies) note(anomaly)
     assert.equal(anomalies.length, 0, `${anomalies.length} anomalies:\n${anomalies.slice(0, 20).join('\n')}`)
     note('no anomalies')
-    await marks.check()
-    await marks.use(cluster.node(1).process.portOf('SASL_PLAINTEXT'))
+    await story.step('the users, ACLs and offsets', marks.check())
+    await story.step('all users to authenticate', marks.use(cluster.node(1).process.portOf('SASL_PLAINTEXT')))
     const lines = cluster.nodes.flatMap(({ said }) => said.split('\n'))
     assert.deepEqual(
       lines.filter(line => /"level":"(error|fatal)"/.test(line) && !expectedErrors.test(line)),
@@ -109,7 +110,7 @@ it(`stateless nodes lose and repeat nothing in ${cycles} faults (KILLS_SEED=${se
     const folder = join(tmpdir(), `tidelog-kills-${seed}`)
     for (const { process } of cluster.nodes) process.signal('SIGCONT')
     await cluster.saveFacts(folder)
-    await writeFile(join(folder, 'story.log'), `${story.join('\n')}\n`)
+    await writeFile(join(folder, 'story.log'), story.text)
     test.diagnostic(`what happened, and the nodes' logs: ${folder}`)
     throw error
   }
@@ -130,7 +131,7 @@ async function startCluster(dir: string, store: S3Server): Promise<Machines> {
 }
 
 /** Every node is ready, and knows a leader for every partition. A node that exits by itself fails the test at once. */
-async function ready(cluster: Machines): Promise<void> {
+async function ready(cluster: Machines, story: Story): Promise<void> {
   let why = ''
   const isReady = async (nodeId: number) => {
     const { status, text } = await ask(cluster.node(nodeId).httpPort, '/readyz')
@@ -145,9 +146,16 @@ async function ready(cluster: Machines): Promise<void> {
     }
     return true
   }
-  await eventually(waitMs, 'a ready cluster', areReady, 200).catch(error => {
+  const waiting = eventually(waitMs, 'a ready cluster', areReady, 200).catch(error => {
     throw new Error(`${(error as Error).message}: ${why}`)
   })
+  await story.step('a ready cluster', waiting, () => why)
+}
+
+/** The newest log message of each node. */
+function lastLines({ nodes }: Machines): string {
+  const lastOf = (log: string) => [...log.matchAll(/"msg":"(.*)"/g)].at(-1)?.[1] ?? 'nothing'
+  return nodes.map(({ nodeId, process }) => `node ${nodeId}: ${lastOf(process.stderr)}`).join('; ')
 }
 
 function shuffled<T>(items: readonly T[], prng: Prng): T[] {

@@ -215,7 +215,11 @@ export class KafkaClient implements AsyncDisposable {
   async readAll(topic: string, partition: number, from = 0, maxWaitMs = 0): Promise<StoredBatch[]> {
     const all: StoredBatch[] = []
     for (let offset = from; ; ) {
-      const { error, batches, highWatermark } = await this.fetch(topic, partition, offset, { maxWaitMs })
+      let fetched = await this.fetch(topic, partition, offset)
+      // Only records that exist are waited for.
+      if (maxWaitMs > 0 && fetched.batches.length === 0 && offset < fetched.highWatermark)
+        fetched = await this.fetch(topic, partition, offset, { maxWaitMs })
+      const { error, batches, highWatermark } = fetched
       if (error !== 'NONE') throw new Error(`fetch of ${topic}-${partition} at ${offset}: ${error}`)
       all.push(...batches)
       const last = batches.at(-1)

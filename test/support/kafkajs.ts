@@ -29,7 +29,7 @@ const againMs = 100
  */
 export async function runOn(consumer: Consumer, over: AbortSignal, config: ConsumerRunConfig): Promise<void> {
   consumer.on(consumer.events.CRASH, async ({ payload: { error, restart } }) => {
-    if (restart || !lostCoordinator(error)) return
+    if (restart || !(lostCoordinator(error) || usedSeedTooEarly(error))) return
     await sleep(againMs)
     if (!over.aborted) await consumer.run(config)
   })
@@ -40,6 +40,15 @@ export async function runOn(consumer: Consumer, over: AbortSignal, config: Consu
 export function lostCoordinator(error: unknown): boolean {
   const { name, cause } = error as Error
   return name === 'KafkaJSGroupCoordinatorNotFound' || (cause instanceof Error && lostCoordinator(cause))
+}
+
+/**
+ * kafkajs 2.2.4 counts a seed broker as connected before that has responded to ApiVersions. A request that it makes meanwhile, as while the
+ * broker is frozen, fails and is not retried. That is so with any Kafka cluster.
+ */
+export function usedSeedTooEarly(error: unknown): boolean {
+  const { message, cause } = error as Error
+  return message === 'Broker not connected' || (cause instanceof Error && usedSeedTooEarly(cause))
 }
 
 /**
