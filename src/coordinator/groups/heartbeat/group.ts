@@ -106,7 +106,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   get keptBytes(): number {
-    return this.#roster.keptBytes
+    return this.#roster.keptBytes + (this.protocol.keptBytes ?? 0)
   }
 
   heartbeat<R>(step: Step, request: Pending<R>, beat: Heartbeat<D, R>): void {

@@ -61,6 +61,8 @@ export interface HeartbeatSettings {
 /** One object for each group. */
 export interface Protocol<D extends MemberDetails> {
   readonly type: Membership['type']
+  /** The memory that it holds besides the members, for the node's bound on groups. */
+  readonly keptBytes?: number
   /** Read for every heartbeat. */
   settings(): HeartbeatSettings
 

@@ -12,7 +12,13 @@ import { encodeConsumerAssignment } from '../model/assignment.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { OffsetToCommit } from '../model/requests.ts'
 import { type Endpoints, endpointsOf, noEndpoints, partitionsOf } from './endpoints.ts'
-import { decodeStreamsRecord, encodeStreamsRecord, type StreamsDetails, type StreamsRecord } from './records.ts'
+import {
+  decodeStreamsRecord,
+  encodeStreamsRecord,
+  type StreamsDetails,
+  type StreamsRecord,
+  topologyBytes,
+} from './records.ts'
 import { assignTasks, type TaskAssignment } from './sticky-assignor.ts'
 import { keyOf, type Role, roleOf, subtopologyOf } from './tasks.ts'
 import { readersOf, type Subtopology, type Topology, topologyProblem } from './topology.ts'
@@ -36,6 +42,8 @@ export function newStreamsGroup(groupId: string, parts: StreamsParts): StreamsGr
 
 const noLayout: Layout = { problem: null, tasks: new Map(), missing: [] }
 const assignor = 'sticky'
+/** A topology is kept as a record, as objects and as a layout. */
+const bytesPerTopologyByte = 8
 
 export class StreamsProtocol implements Protocol<StreamsDetails> {
   readonly type = 'streams'
@@ -43,6 +51,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
   shutdownBy: string | null = null
   /** The end of the initial rebalance delay, by the monotonic clock. */
   delayedUntilMs = Number.NEGATIVE_INFINITY
+  keptBytes = 0
   readonly #groupId: string
   readonly #parts: StreamsParts
   #topology: Topology | null = null
@@ -63,6 +72,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
 
   setTopology(topology: Topology): void {
     this.#topology = topology
+    this.keptBytes = topologyBytes(topology) * bytesPerTopologyByte
     this.#readers = readersOf(topology)
     this.#laidOut = null
   }

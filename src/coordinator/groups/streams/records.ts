@@ -141,6 +141,10 @@ export function decodeStreamsRecord({ type, key, value }: KindRecord & { readonl
   }
 }
 
+export function topologyBytes(topology: Topology): number {
+  return encodeRecord(streamsTables.topology, { groupId: '' }, topology).value?.length ?? 0
+}
+
 function epochBody({ epoch, inputHash }: { epoch: number; inputHash: number }, input: AssignorInput) {
   return {
     epoch,

@@ -1,8 +1,7 @@
 /** What a StreamsGroupHeartbeat must satisfy whatever the state of its group. The features that Kafka 4.3 refuses are refused here, too. */
 import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
-import { encodeRecord } from '../heartbeat/record-tables.ts'
 import { type Refused, refusal } from '../model/membership.ts'
-import { streamsTables } from './records.ts'
+import { topologyBytes } from './records.ts'
 import { type Topology, topologyProblem } from './topology.ts'
 
 export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused | null {
@@ -16,10 +15,6 @@ export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused
 const messageLengthMax = 1000
 /** Well below the size of a batch, since a record that the log refuses would hold up the whole group. */
 const topologyBytesMax = 512 * 1024
-
-export function topologyBytes(topology: Topology): number {
-  return encodeRecord(streamsTables.topology, { groupId: '' }, topology).value?.length ?? 0
-}
 
 function sizeProblem(topology: Topology): string | null {
   const bytes = topologyBytes(topology)

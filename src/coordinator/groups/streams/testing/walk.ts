@@ -164,6 +164,7 @@ class Walker {
 
     driven.pass(100_000)
     driven.writeAll()
+    assert.ok(driven.group.keptBytes > 0, 'the topology of an empty group counts towards the bound on memory')
     const ofGroup: number[] = [streamsTables.epoch.type, streamsTables.targetEpoch.type, streamsTables.topology.type]
     assert.deepEqual(
       driven.group
