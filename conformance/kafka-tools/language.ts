@@ -14,6 +14,7 @@ import { performance } from './checks/performance.ts'
 import { recompressed } from './checks/recompressed.ts'
 import { recordOffsets } from './checks/record-offsets.ts'
 import { security } from './checks/security.ts'
+import { shareGroups } from './checks/share-groups.ts'
 import { streamsGroups } from './checks/streams-groups.ts'
 import { tiered } from './checks/tiered.ts'
 import { topics } from './checks/topics.ts'
@@ -28,6 +29,7 @@ const PLAYS: readonly Play[] = [
   configs,
   dynamicConfigs,
   consumerGroups,
+  shareGroups,
   streamsGroups,
   recordOffsets,
   cluster,

@@ -62,7 +62,7 @@ interface Kind {
   readonly coordinatorIn: (parts: BrokerParts) => Pick<BrokerParts['groups'], 'find' | 'coordinatorOf'>
 }
 
-/** Nobody keeps the state of share groups yet. */
+/** Share groups are found as groups. Only Kafka's brokers ask for a share coordinator, and there is none. */
 const kinds: ReadonlyMap<number, Kind> = new Map([
   [
     coordinatorKeyTypes.group,

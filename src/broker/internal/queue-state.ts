@@ -1,15 +1,15 @@
 /** Handles the internal requests between partition leaders and the coordinators of share groups. */
 import type { Offset } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
 import {
   claimQueueApi,
   fenceQueuesApi,
   readQueueApi,
   summarizeQueuesApi,
   writeQueuesApi,
-} from '../../coordinator/groups/share/queue-messages.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routed-queue-store.ts'
-import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
+} from '../../coordinator/queues/queue-messages.ts'
+import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, handler } from '../request/handler.ts'
 

@@ -4,14 +4,13 @@
  * The dead-letter topic is consumed as a queue itself, by an internal group. That remembers durably which letters were retried, and lets
  * two retries run at once. A letter is accepted after its record is unfinished, so a crash between the two repeats its retry.
  */
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
 import { addressOf } from './dead-letters.ts'
 import { failureIn, type Leaders, leaderSilent } from './leaders.ts'
 import { withAction } from './messages.ts'
-
-export const retryGroupPrefix = '__retry.'
 
 export interface RetryParts {
   readonly storage: Storage

@@ -1,6 +1,8 @@
 /** `Queues` for one caller: checks its ACLs and its input, and sends the work to the partitions' leaders. */
+
 import type { Offset, TopicId } from '../../base/ids.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
@@ -21,7 +23,7 @@ import {
 } from './api.ts'
 import { byLeader, failureIn, type Leaders } from './leaders.ts'
 import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
-import { retryDeadLetters, retryGroupPrefix } from './retry.ts'
+import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './take-pool.ts'
 
 export interface QueueServiceParts {

@@ -2,7 +2,7 @@
 
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routed-queue-store.ts'
+import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'

@@ -23,6 +23,7 @@ import { whyNotOfKind } from './classic/other-kinds.ts'
 import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
 import { decodeRecord } from './kinds.ts'
+import { retryGroupPrefix } from './model/internal-groups.ts'
 import { type GroupKind, type KindRequest, type Membership, type Refused, refusal } from './model/membership.ts'
 import { encodeGroupRecord } from './model/offsets-format.ts'
 import type {
@@ -317,7 +318,7 @@ export class GroupCoordinator implements AsyncDisposable {
     const parts = this.#home.all()
     const groups = parts.flatMap(part => (part.isLoaded ? [...part.groups()].map(listed) : []))
     const error = parts.every(part => part.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
-    return { error, groups: groups.filter(group => group !== null) }
+    return { error, groups: groups.filter(group => group !== null).filter(isVisible) }
   }
 
   async deleteGroup(groupId: string): Promise<DeleteAnswer> {
@@ -486,6 +487,10 @@ export class GroupCoordinator implements AsyncDisposable {
     bytes.writeUInt8(((bytes[8] ?? 0) & 0x3f) | 0x80, 8)
     return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   }
+}
+
+function isVisible({ type, groupId }: ListedGroup): boolean {
+  return type !== 'share' || !groupId.startsWith(retryGroupPrefix)
 }
 
 const noBytes = Buffer.alloc(0)

@@ -1,17 +1,22 @@
 /** A share group: its queues, and members that consume them. It has no committed offsets, never expires and never changes its kind. */
-import type { TopicId } from '../../../base/ids.ts'
+
 import { offsetsTopicName } from '../../../config/topic-names.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { partitionFor } from '../../state/topic-manager.ts'
+import { HeartbeatGroup } from '../heartbeat/group.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { GroupKind, KindParts, Membership, Step } from '../model/membership.ts'
+import type { GroupState } from '../model/requests.ts'
+import { type ShareDetails, shareTables } from './member-records.ts'
+import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
 import { StoredQueues, type StoredQueuesParts } from './stored-queues.ts'
 
 export const shareKind: GroupKind<ShareGroup> = {
   type: 'share',
-  recordTypes: [queueRecordType],
+  recordTypes: [queueRecordType, ...Object.values(shareTables).map(({ type }) => type)],
   create: (groupId, parts) => new ShareGroup(groupId, parts),
   setBack(record, endOf): QueueRecord {
     const id = record.type === queueRecordType ? queueOfKey(record.key) : null
@@ -26,62 +31,76 @@ export class ShareGroup implements Membership {
   readonly isConvertible = false
   readonly mayExpire = false
   readonly queues: StoredQueues
-  readonly hasMembers = false
-  readonly state = 'Empty'
-  readonly keptBytes = 0
+  readonly members: HeartbeatGroup<ShareDetails, ShareProtocol>
 
-  constructor(groupId: string, { storage }: KindParts) {
-    this.queues = new StoredQueues(groupId, queueParts(groupId, storage))
+  constructor(groupId: string, parts: KindParts) {
+    const settings = () => groupConfigOf(parts, groupId).share
+    this.queues = new StoredQueues(groupId, queueParts(groupId, parts.storage))
+    this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, parts.storage, settings))
+  }
+
+  get state(): GroupState {
+    return this.hasMembers ? 'Stable' : 'Empty'
+  }
+
+  get hasMembers(): boolean {
+    return this.members.hasMembers
   }
 
   get exists(): boolean {
-    return this.queues.exists
+    return this.queues.exists || this.members.exists
   }
 
   get isWriting(): boolean {
-    return this.queues.isWriting
+    return this.queues.isWriting || this.members.isWriting
+  }
+
+  get keptBytes(): number {
+    return this.members.keptBytes
   }
 
   apply(record: KindRecord): void {
-    this.queues.apply(record)
+    if (record.type === queueRecordType) this.queues.apply(record)
+    else this.members.apply(record)
   }
 
   loaded(step: Step): void {
     this.queues.loaded(step)
+    this.members.loaded(step)
   }
 
   records(): readonly KindRecord[] {
-    return this.queues.records()
+    return [...this.members.records(), ...this.queues.records()]
   }
 
   tombstones(): readonly KindRecord[] {
-    return this.queues.tombstones()
+    return [...this.queues.tombstones(), ...this.members.tombstones()]
   }
 
   nextDeadlineMs(): number | null {
-    return null
+    return this.members.nextDeadlineMs()
   }
 
-  time(): void {}
+  time(step: Step): void {
+    this.members.time(step)
+  }
 
-  topicDeleted(step: Step, _topic: string, _topicId: TopicId): void {
+  topicDeleted(step: Step): void {
     this.queues.dropDeletedTopics(step)
   }
 
   close(step: Step, error: KafkaErrorName): void {
     this.queues.close(step, error)
-  }
-
-  subscribedTopics(): Iterable<string> {
-    return []
+    this.members.close(step, error)
   }
 
   commitError(): KafkaErrorName {
     return 'GROUP_ID_NOT_FOUND'
   }
 
+  /** As in Kafka, OffsetFetch finds no offsets, which is no error. */
   fetchError(): KafkaErrorName {
-    return 'GROUP_ID_NOT_FOUND'
+    return 'NONE'
   }
 
   isSubscribed(): boolean {
@@ -93,7 +112,7 @@ export class ShareGroup implements Membership {
   }
 
   view(): ReturnType<Membership['view']> {
-    return { protocol: '', members: [] }
+    return this.members.view()
   }
 }
 

@@ -7,11 +7,12 @@
  */
 import { TidelogError } from '../../../base/errors.ts'
 import type { Offset, TopicId } from '../../../base/ids.ts'
-import { decodeChange, decodeState, encodeHead, encodePage, encodeState } from '../../../queues/encoding.ts'
+import { decodeChange, encodeHead } from '../../../queues/encoding.ts'
 import { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
+import { EncodedState } from './encoded-state.ts'
 import {
   assemble,
   decodePiece,
@@ -56,7 +57,7 @@ export interface Fenced {
 }
 
 interface Durable {
-  readonly state: QueueState
+  readonly content: EncodedState
   readonly ownerEpoch: number
   readonly leaderEpoch: number
   round: number
@@ -115,7 +116,7 @@ export class StoredQueues {
     const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
     const isSnapshot = slot.durable === null || slot.doubt !== false
     const records = isSnapshot
-      ? this.#snapshot(slot, { ...owner, state: slot.durable?.state ?? new QueueState(asked.start ?? 0) })
+      ? this.#snapshot(slot, { ...owner, content: slot.durable?.content ?? beginningAt(asked.start ?? 0) })
       : this.#records(slot, { ...owner, type: 'owner', start: 0, payload: noBytes })
     slot.isFencing = true
     this.#write(step, request, records, error => {
@@ -133,12 +134,12 @@ export class StoredQueues {
   portion(id: QueueId, ownerEpoch: number, fromPage: number | null): Portion | Refused {
     const durable = this.#slots.get(nameOf(id))?.durable
     if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
-    const parts = fromPage === null ? [encodeHead(durable.state)] : []
+    const parts = fromPage === null ? [encodeHead(durable.content.state)] : []
     let bytes = 0
-    for (const page of durable.state.pageNumbers()) {
+    for (const page of durable.content.state.pageNumbers()) {
       if (page < (fromPage ?? 0)) continue
       if (bytes >= portionBytes) return { ownerEpoch, parts, nextPage: page }
-      const part = encodePage(durable.state, page)
+      const part = durable.content.page(page)
       parts.push(part)
       bytes += part.length
     }
@@ -189,7 +190,7 @@ export class StoredQueues {
       // The leader epoch stays, so that a former leader cannot load the queue after the reset.
       const owner = { ownerEpoch, leaderEpoch: slot.durable?.leaderEpoch ?? -1, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
-      else append(records, this.#snapshot(slot, { ...owner, state: new QueueState(start) }))
+      else append(records, this.#snapshot(slot, { ...owner, content: beginningAt(start) }))
       slot.isFencing = true
       affected.set(slot, { topicId, partition, ownerEpoch })
     }
@@ -211,7 +212,8 @@ export class StoredQueues {
   *states(): Generator<StoredSummary & { readonly state: QueueState }> {
     for (const { topicId, partition, durable } of this.#slots.values()) {
       if (durable === null || !this.#parts.hasTopic(topicId)) continue
-      const { state, ownerEpoch, leaderEpoch } = durable
+      const { ownerEpoch, leaderEpoch } = durable
+      const { state } = durable.content
       const offsets = { start: state.startOffset as Offset, frontier: state.frontier as Offset }
       yield { topicId, partition, ownerEpoch, leaderEpoch, ...offsets, unfinished: state.unfinishedCount, state }
     }
@@ -232,7 +234,7 @@ export class StoredQueues {
     if (piece.type === 'snapshot' && slot.durable === null) {
       // If a piece is missing, the queue goes on from its lowest unfinished offset. The owner has another state, so it is fenced.
       slot.durable = {
-        state: new QueueState(piece.start),
+        content: beginningAt(piece.start),
         ownerEpoch: noOwner,
         leaderEpoch: piece.leaderEpoch,
         round: 0,
@@ -247,7 +249,7 @@ export class StoredQueues {
     for (const slot of this.#slots.values()) {
       slot.pieces.length = 0
       // The cut must be in the log before any change: a second restore would hide where the first one ended.
-      if (slot.restoredEnd !== null && slot.durable?.state.cutBack(slot.restoredEnd)) slot.doubt = true
+      if (slot.restoredEnd !== null && slot.durable?.content.cutBack(slot.restoredEnd)) slot.doubt = true
       slot.restoredEnd = null
     }
     this.dropDeletedTopics(step)
@@ -316,9 +318,9 @@ export class StoredQueues {
     return slot
   }
 
-  #snapshot(slot: Slot, { state, ...owner }: Durable): KindRecord[] {
-    const payload = joinParts(encodeState(state))
-    return this.#records(slot, { type: 'snapshot', ...owner, start: state.startOffset, payload })
+  #snapshot(slot: Slot, { content, ...owner }: Durable): KindRecord[] {
+    const payload = joinParts(content.parts())
+    return this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
   }
 
   #records(slot: Slot, entry: Entry): KindRecord[] {
@@ -332,6 +334,10 @@ export class StoredQueues {
 
 const notStored = { leaderEpoch: -1, start: 0 }
 
+function beginningAt(start: number): EncodedState {
+  return new EncodedState(new QueueState(start))
+}
+
 function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
   // A snapshot would leave out the change that is being written.
   if (slot !== undefined && (slot.isFencing || (slot.isChanging && slot.doubt !== false))) return refusal(busy)
@@ -344,17 +350,17 @@ function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadReques
 function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
   const { durable } = slot
   if (type === 'snapshot') {
-    const state = decoded(() => decodeState(splitParts(payload)))
-    if (state !== null) slot.durable = { state, ownerEpoch, leaderEpoch, round }
-    return state !== null
+    const content = decoded(() => EncodedState.decode(splitParts(payload)))
+    if (content !== null) slot.durable = { content, ownerEpoch, leaderEpoch, round }
+    return content !== null
   }
   if (durable === null) return false
   if (type === 'owner') {
-    slot.durable = { state: durable.state, ownerEpoch, leaderEpoch, round }
+    slot.durable = { content: durable.content, ownerEpoch, leaderEpoch, round }
     return true
   }
   if (ownerEpoch !== durable.ownerEpoch || round <= durable.round) return false
-  if (decoded(() => durable.state.apply(decodeChange(payload))) === null) return false
+  if (decoded(() => durable.content.apply(decodeChange(payload))) === null) return false
   durable.round = round
   return true
 }

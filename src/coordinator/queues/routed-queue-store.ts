@@ -2,19 +2,17 @@
  * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests otherwise. It also
  * tells partition leaders when this node, as a coordinator, has fenced their queues.
  */
-import type { NodeId } from '../../../base/ids.ts'
-import type { Forwarder } from '../../../engine/api/forward.ts'
-import { groupConfigsOf } from '../../../engine/api/group-configs.ts'
-import type { Storage } from '../../../engine/api/storage.ts'
-import { decodeState } from '../../../queues/encoding.ts'
-import type { Api } from '../../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { Body, Draft } from '../../../wire/messages/schema.ts'
-import type { DeleteAnswer } from '../classic/events.ts'
-import type { GroupCoordinator } from '../coordinator.ts'
-import { isRefused, type Refused, refusal } from '../model/membership.ts'
-import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
-import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
+import type { NodeId } from '../../base/ids.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import { decodeState } from '../../queues/encoding.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import type { DeleteAnswer } from '../groups/classic/events.ts'
+import type { GroupCoordinator } from '../groups/coordinator.ts'
+import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
 import {
   type FencedQueue,
   isTransient,
@@ -24,8 +22,10 @@ import {
   type QueueSummaries,
   type QueueWrite,
   type StoredSummary,
-} from './queue-store.ts'
-import type { Portion } from './stored-queues.ts'
+} from '../groups/share/queue-store.ts'
+import type { Portion } from '../groups/share/stored-queues.ts'
+import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
+import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
 
 export interface RoutedQueueStoreParts {
   readonly storage: Storage

@@ -1,12 +1,12 @@
 /** What this node does with queues as the coordinator of their groups. For other groups it responds NOT_COORDINATOR. */
-import { groupConfigsOf } from '../../../engine/api/group-configs.ts'
-import type { Storage } from '../../../engine/api/storage.ts'
-import type { GroupCoordinator } from '../coordinator.ts'
-import { isInternalGroup } from '../model/internal-groups.ts'
-import { isRefused, type Refused, refusal } from '../model/membership.ts'
-import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from './queue-store.ts'
-import { type ShareGroup, shareKind } from './share-group.ts'
-import type { Fenced, Outcomes, Portion, Reset } from './stored-queues.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import type { GroupCoordinator } from '../groups/coordinator.ts'
+import { isInternalGroup } from '../groups/model/internal-groups.ts'
+import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
+import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../groups/share/queue-store.ts'
+import { type ShareGroup, shareKind } from '../groups/share/share-group.ts'
+import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-queues.ts'
 
 export interface CoordinatedQueuesParts {
   readonly storage: Storage
@@ -25,9 +25,18 @@ export class CoordinatedQueues {
     this.#groups = groups
   }
 
+  /** Before a share group is created. A request that is refused anyway does not raise the feature level, which rules out a downgrade. */
+  async requireLevel(groupId: string): Promise<Refused | null> {
+    const configs = groupConfigsOf(this.#storage)
+    if (configs.hasLevel) return null
+    const { error } = await this.#groups.describe(groupId)
+    if (error === 'NONE') return refusal('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`)
+    return error === 'GROUP_ID_NOT_FOUND' ? configs.requireLevel() : refusal(error)
+  }
+
   async claim(groupId: string, asked: LoadRequest): Promise<Portion | Refused> {
     const storage = this.#storage
-    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(storage).requireLevel())
+    const refused = invalidGroupId(groupId) ?? (await this.requireLevel(groupId))
     if (refused !== null) return refused
     // The leader may have heard of a new partition before this node.
     if (this.#partitionRefusal(asked) !== null && !(await storage.catchUp()))
@@ -73,7 +82,7 @@ export class CoordinatedQueues {
     creates: boolean,
     resetsOf: (group: ShareGroup) => readonly Reset[],
   ): Promise<Fenced | Refused> {
-    const refused = invalidGroupId(groupId) ?? (creates ? await groupConfigsOf(this.#storage).requireLevel() : null)
+    const refused = invalidGroupId(groupId) ?? (creates ? await this.requireLevel(groupId) : null)
     if (refused !== null) return refused
     return this.#groups.ask<ShareGroup, Fenced>(shareKind, {
       groupId,

@@ -1,5 +1,5 @@
 /** The internal requests between partition leaders and the coordinator of a share group. Only nodes may send them. */
-import { peerApi, peerTable } from '../../../engine/api/peer-api.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
   bytes,
@@ -11,7 +11,7 @@ import {
   string,
   struct,
   uuid,
-} from '../../../wire/messages/schema.ts'
+} from '../../wire/messages/schema.ts'
 
 const queueId = { topicId: uuid, partition: int32 } as const
 

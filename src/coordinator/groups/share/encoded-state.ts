@@ -1,0 +1,56 @@
+/**
+ * A queue's state together with the encodings of its unchanged pages. Encoding a million due times would hold up the event loop at every
+ * rewrite of the log, although most of them have not changed since the last one.
+ */
+import { decodeState, encodeHead, encodePage } from '../../../queues/encoding.ts'
+import { pageSize } from '../../../queues/offset-set.ts'
+import type { QueueState } from '../../../queues/state.ts'
+import type { Change, Range } from '../../../queues/types.ts'
+
+export class EncodedState {
+  /** For reading only. */
+  readonly state: QueueState
+  readonly #pages = new Map<number, Buffer>()
+
+  constructor(state: QueueState) {
+    this.state = state
+  }
+
+  /** Throws as `decodeState` does. */
+  static decode(parts: readonly Buffer[]): EncodedState {
+    const decoded = new EncodedState(decodeState(parts))
+    for (const [i, number] of decoded.state.pageNumbers().entries()) decoded.#pages.set(number, parts[i + 1]!)
+    return decoded
+  }
+
+  apply(change: Change): void {
+    this.#forget({ from: this.state.frontier, to: change.frontier })
+    for (const range of change.finished) this.#forget(range)
+    for (const range of change.assigned) this.#forget(range)
+    this.state.apply(change)
+  }
+
+  /** Whether the state changed. */
+  cutBack(endOffset: number): boolean {
+    this.#forget({ from: endOffset, to: this.state.frontier })
+    return this.state.cutBack(endOffset)
+  }
+
+  page(number: number): Buffer {
+    const page = this.#pages.get(number) ?? encodePage(this.state, number)
+    this.#pages.set(number, page)
+    return page
+  }
+
+  /** The head, then the pages. */
+  parts(): Buffer[] {
+    return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]
+  }
+
+  #forget({ from, to }: Range): void {
+    if (from >= to || this.#pages.size === 0) return
+    const [first, last] = [Math.floor(from / pageSize), Math.floor((to - 1) / pageSize)]
+    if (first === last) this.#pages.delete(first)
+    else for (const number of this.#pages.keys()) if (number >= first && number <= last) this.#pages.delete(number)
+  }
+}

@@ -1,0 +1,134 @@
+/** The records of a share group's members and epochs in `__consumer_offsets`, in the formats of Kafka 4.3. */
+import type { TopicId } from '../../../base/ids.ts'
+import {
+  array,
+  int8,
+  int32,
+  int64,
+  int64Saturating,
+  nullableString,
+  string,
+  struct,
+  tagged,
+  uuid,
+} from '../../../wire/messages/schema.ts'
+import { ProtocolError } from '../../../wire/protocol-error.ts'
+import {
+  type Assignment,
+  assignmentOf,
+  type HeldAssignment,
+  hold,
+  indexesOf,
+  nothing,
+} from '../heartbeat/assignment.ts'
+import type { CoreRecord, MemberDetails } from '../heartbeat/protocol.ts'
+import { decodeValue, encodeRecord, groupKey, memberKey, recordTable } from '../heartbeat/record-tables.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import { decodeRecordPart } from '../model/offsets-format.ts'
+
+export interface ShareDetails extends MemberDetails {
+  readonly rackId: string | null
+  /** Sorted, each once. */
+  readonly topicNames: readonly string[]
+}
+
+const topicPartitions = array(struct({ topicId: uuid, partitions: array(int32) }))
+
+export const shareTables = {
+  member: recordTable(10, 'ShareGroupMemberMetadata', memberKey, {
+    rackId: nullableString,
+    clientId: string,
+    clientHost: string,
+    subscribedTopicNames: array(string),
+  }),
+  epoch: recordTable(11, 'ShareGroupMetadata', groupKey, { epoch: int32, metadataHash: int64Saturating }),
+  targetEpoch: recordTable(12, 'ShareGroupTargetAssignmentMetadata', groupKey, {
+    assignmentEpoch: int32,
+    assignmentTimestamp: tagged(0, 0, int64, 0),
+  }),
+  target: recordTable(13, 'ShareGroupTargetAssignmentMember', memberKey, { topicPartitions }),
+  current: recordTable(14, 'ShareGroupCurrentMemberAssignment', memberKey, {
+    memberEpoch: int32,
+    previousMemberEpoch: int32,
+    state: int8,
+    assignedPartitions: topicPartitions,
+  }),
+} as const
+
+/** A member of a share group never waits for a partition and never gives one up. */
+const stable = 0
+
+export function encodeMemberRecord(groupId: string, record: CoreRecord<ShareDetails>): KindRecord {
+  const { member, epoch, targetEpoch, target, current } = shareTables
+  switch (record.of) {
+    case 'epoch': {
+      const { value } = record
+      return encodeRecord(epoch, { groupId }, value && { epoch: value.epoch, metadataHash: value.inputHash })
+    }
+    case 'targetEpoch': {
+      const { value } = record
+      const body = value && { assignmentEpoch: value.epoch, assignmentTimestamp: value.timestampMs }
+      return encodeRecord(targetEpoch, { groupId }, body)
+    }
+    case 'member': {
+      const { memberId, value } = record
+      const body = value && { ...value.details, subscribedTopicNames: value.details.topicNames }
+      return encodeRecord(member, { groupId, memberId }, body)
+    }
+    case 'target': {
+      const { memberId, value } = record
+      return encodeRecord(target, { groupId, memberId }, value && { topicPartitions: listOf(value) })
+    }
+    case 'current': {
+      const { memberId, value } = record
+      const body = value && {
+        memberEpoch: value.epoch,
+        previousMemberEpoch: value.previousEpoch,
+        state: stable,
+        assignedPartitions: listOf(value.assigned),
+      }
+      return encodeRecord(current, { groupId, memberId }, body)
+    }
+  }
+}
+
+/** Throws a `ProtocolError`. */
+export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
+  const { member, epoch, targetEpoch, target, current } = shareTables
+  const { type, key, value } = record
+  const memberId = () => decodeRecordPart(member.key, 0, key).memberId
+  switch (type) {
+    case epoch.type: {
+      const body = decodeValue(epoch, value)
+      return { of: 'epoch', value: { epoch: body.epoch, inputHash: body.metadataHash } }
+    }
+    case targetEpoch.type: {
+      const body = decodeValue(targetEpoch, value)
+      return { of: 'targetEpoch', value: { epoch: body.assignmentEpoch, timestampMs: body.assignmentTimestamp } }
+    }
+    case member.type: {
+      const { subscribedTopicNames, ...body } = decodeValue(member, value)
+      const details = { ...body, topicNames: subscribedTopicNames.toSorted(), rebalanceTimeoutMs: -1 }
+      return { of: 'member', memberId: memberId(), value: { instanceId: null, details } }
+    }
+    case target.type: {
+      const lists = decodeValue(target, value).topicPartitions.map(each => [each.topicId, each.partitions] as const)
+      return { of: 'target', memberId: memberId(), value: assignmentOf(lists) }
+    }
+    case current.type: {
+      const { memberEpoch, previousMemberEpoch, assignedPartitions } = decodeValue(current, value)
+      const assigned = new Map<string, Map<number, number>>()
+      for (const { topicId, partitions } of assignedPartitions)
+        for (const partition of partitions) hold(assigned, topicId, partition, memberEpoch)
+      const epochs = { epoch: memberEpoch, previousEpoch: previousMemberEpoch }
+      return { of: 'current', memberId: memberId(), value: { ...epochs, state: 'stable', assigned, revoking: nothing } }
+    }
+    default:
+      throw new ProtocolError(`a record of type ${type} is not a share group's`)
+  }
+}
+
+/** As records and responses list an assignment. */
+export function listOf(assignment: Assignment | HeldAssignment) {
+  return [...assignment].map(([key, indexes]) => ({ topicId: key as TopicId, partitions: indexesOf(indexes) }))
+}

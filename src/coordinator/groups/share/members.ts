@@ -1,0 +1,183 @@
+/**
+ * The members of a share group (KIP-932). Several of them may have the same partition, so a member gets its target at once and gives
+ * nothing up. An assignment only tells a member where to fetch: the locks are kept by the partition leaders.
+ */
+import { createHash } from 'node:crypto'
+import type { TopicId } from '../../../base/ids.ts'
+import type { Storage, Topic } from '../../../engine/api/storage.ts'
+import type { ShareGroupDescribeResponse } from '../../../wire/messages/share-group-describe.ts'
+import type { ShareGroupHeartbeatRequest } from '../../../wire/messages/share-group-heartbeat.ts'
+import { shareAssignor } from '../assignors/share.ts'
+import type { Assignment, HeldAssignment } from '../heartbeat/assignment.ts'
+import type { CoreRecord, GroupView, Heartbeat, HeartbeatSettings, Protocol } from '../heartbeat/protocol.ts'
+import { encodeConsumerAssignment } from '../model/assignment.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import { decodeMemberRecord, encodeMemberRecord, listOf, type ShareDetails } from './member-records.ts'
+
+export type Topics = Pick<Storage, 'topics' | 'topicByName' | 'topicById'>
+export type DescribedMember = NonNullable<ShareGroupDescribeResponse['groups'][number]['members']>[number]
+
+/** Kafka's name of the only assignor. */
+export const assignorName = 'simple'
+
+export class ShareProtocol implements Protocol<ShareDetails> {
+  readonly type = 'share'
+  readonly isFree = null
+  readonly #settings: () => HeartbeatSettings
+  readonly #groupId: string
+  readonly #topics: Topics
+  /** The number of members that subscribe to each topic. */
+  readonly #subscribers = new Map<string, number>()
+  #hashed: { readonly list: readonly Topic[]; readonly hash: number } | null = null
+  #hasNewMember = false
+
+  constructor(groupId: string, topics: Topics, settings: () => HeartbeatSettings) {
+    this.#groupId = groupId
+    this.#topics = topics
+    this.#settings = settings
+  }
+
+  /** A new member does not wait for the assignment interval. Members that join during a write still share one run. */
+  settings(): HeartbeatSettings {
+    return this.#hasNewMember ? { ...this.#settings(), assignmentIntervalMs: 0 } : this.#settings()
+  }
+
+  subscribedTopics(): Iterable<string> {
+    return this.#subscribers.keys()
+  }
+
+  needsAssignment(former: ShareDetails, next: ShareDetails): boolean {
+    return !isSameList(former.topicNames, next.topicNames)
+  }
+
+  onMember(former: ShareDetails | null, next: ShareDetails | null): void {
+    const subscribers = this.#subscribers
+    for (const name of next?.topicNames ?? []) subscribers.set(name, (subscribers.get(name) ?? 0) + 1)
+    for (const name of former?.topicNames ?? []) {
+      const left = (subscribers.get(name) ?? 0) - 1
+      if (left > 0) subscribers.set(name, left)
+      else subscribers.delete(name)
+    }
+    this.#hashed = null
+    if (former === null) this.#hasNewMember = true
+  }
+
+  /** Changes when a subscribed topic is created, grows or is deleted. */
+  inputHash(): number {
+    const list = this.#topics.topics()
+    if (this.#hashed?.list !== list) {
+      const text = this.#existing().map(({ id, partitions }) => `${id} ${partitions.length}`)
+      const hash = text.length === 0 ? 0 : createHash('sha256').update(text.join()).digest().readUIntBE(0, 6)
+      this.#hashed = { list, hash }
+    }
+    return this.#hashed.hash
+  }
+
+  assign(group: GroupView<ShareDetails>) {
+    this.#hasNewMember = false
+    const existing = this.#existing()
+    const ids = new Map(existing.map(({ name, id }) => [name, id]))
+    const members = Array.from(group.members.values(), ({ memberId, details, target }) => ({
+      memberId,
+      topics: details.topicNames.flatMap(name => ids.get(name) ?? []),
+      previous: target,
+    }))
+    const partitionCounts = new Map(existing.map(({ id, partitions }) => [id, partitions.length]))
+    return { assignor: assignorName, targets: shareAssignor(members, partitionCounts) }
+  }
+
+  wanted({ topicNames }: ShareDetails, target: Assignment): Assignment {
+    const names = new Set(topicNames)
+    return new Map([...target].filter(([id]) => names.has(this.#topics.topicById(id as TopicId)?.name ?? '')))
+  }
+
+  encode(record: CoreRecord<ShareDetails>): KindRecord {
+    return encodeMemberRecord(this.#groupId, record)
+  }
+
+  decode(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
+    return decodeMemberRecord(record)
+  }
+
+  keyOfOffset(): null {
+    return null
+  }
+
+  isSubscribed(topic: string): boolean {
+    return this.#subscribers.has(topic)
+  }
+
+  describe({ members }: GroupView<ShareDetails>): DescribedMember[] {
+    return Array.from(members.values(), ({ memberId, details, current }) => ({
+      memberId,
+      rackId: details.rackId,
+      memberEpoch: current.epoch,
+      clientId: details.clientId,
+      clientHost: details.clientHost,
+      subscribedTopicNames: details.topicNames,
+      assignment: { topicPartitions: this.#named(current.assigned) },
+    }))
+  }
+
+  view(group: GroupView<ShareDetails>) {
+    const members = this.describe(group).map(({ memberId, clientId, clientHost, assignment: { topicPartitions } }) => {
+      const topics = topicPartitions.map(({ topicName, partitions }) => ({ topic: topicName, partitions }))
+      const assignment = encodeConsumerAssignment(topics)
+      return { memberId, instanceId: null, clientId, clientHost, metadata: Buffer.alloc(0), assignment }
+    })
+    return { protocol: assignorName, members }
+  }
+
+  #existing(): Topic[] {
+    return [...this.#subscribers.keys()].sort().flatMap(name => this.#topics.topicByName(name) ?? [])
+  }
+
+  /** Without deleted topics. */
+  #named(assignment: HeldAssignment) {
+    return listOf(assignment).flatMap(({ topicId, partitions }) => {
+      const topicName = this.#topics.topicById(topicId)?.name
+      return topicName === undefined ? [] : { topicId, topicName, partitions }
+    })
+  }
+}
+
+export interface Assigned {
+  readonly memberEpoch: number
+  readonly heartbeatIntervalMs: number
+  readonly assignment: { readonly topicPartitions: ReturnType<typeof listOf> } | null
+}
+
+/** A null in the request means that the field has not changed. */
+export function heartbeatOf(
+  { memberId, memberEpoch, rackId, subscribedTopicNames: names }: ShareGroupHeartbeatRequest,
+  { clientId, clientHost }: Pick<ShareDetails, 'clientId' | 'clientHost'>,
+): Heartbeat<ShareDetails, Assigned> {
+  return {
+    memberId,
+    epoch: memberEpoch,
+    instanceId: null,
+    owned: null,
+    isFull: names !== null,
+    details(former) {
+      const topicNames = names === null ? (former?.topicNames ?? []) : [...new Set(names)].sort()
+      const next = {
+        clientId,
+        clientHost,
+        rackId: rackId ?? former?.rackId ?? null,
+        topicNames,
+        rebalanceTimeoutMs: -1,
+      }
+      const isSame = former?.clientId === clientId && former.clientHost === clientHost && former.rackId === next.rackId
+      return isSame && isSameList(former.topicNames, topicNames) ? former : next
+    },
+    response: ({ epoch, heartbeatIntervalMs, assignment }) => ({
+      memberEpoch: epoch,
+      heartbeatIntervalMs,
+      assignment: assignment && { topicPartitions: listOf(assignment) },
+    }),
+  }
+}
+
+function isSameList(a: readonly string[], b: readonly string[]): boolean {
+  return a === b || (a.length === b.length && a.every((name, i) => name === b[i]))
+}
