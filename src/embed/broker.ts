@@ -6,7 +6,9 @@
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import type { Broker as BrokerCore } from '../broker/broker.ts'
+import { batchesOf } from '../broker/gateway/add-records.ts'
 import type { Door, NewRecord } from '../broker/gateway/gateway.ts'
+import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { loadIdentity } from '../cluster/identity.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type Clock, sleep } from '../io/clock.ts'
@@ -29,8 +31,9 @@ import { Gate } from './gate.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
 import { directoryPlace, type Kept, memoryPlace, type Place } from './place.ts'
+import { embeddedTransport } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
-import { type ConsumedRecord, newRecord, type ProducerRecord, sizeOf } from './records.ts'
+import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { withStore } from './store.ts'
 import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
 import { changeRule, type GivenUsers, putUser, type Rule, removeUser, settleUsers } from './users.ts'
@@ -98,8 +101,6 @@ const lagPollMs = 10
 const topicOptionNames: ReadonlySet<string> = new Set(['partitions', 'configs'] satisfies (keyof TopicOptions)[])
 const produceOptionNames: ReadonlySet<string> = new Set(['partition'] satisfies (keyof ProduceOptions)[])
 const lagOptionNames: ReadonlySet<string> = new Set(['topics', 'timeoutMs'] satisfies (keyof LagOptions)[])
-/** What surrounds the records of a batch. */
-const batchOverheadBytes = 61
 /** Of one call; a fraction of the cache. */
 const appendBytesMax = 4 << 20
 
@@ -132,6 +133,13 @@ export async function startBroker(options: BrokerStartOptions = {}): Promise<Emb
 
 /** A running broker; see `startBroker`. */
 export class EmbeddedBroker implements AsyncDisposable {
+  /**
+   * Opens a queue on a topic, and creates the topic if necessary (docs/queues.md). Its workers go on after `reset`, and end with the broker.
+   *
+   *     const mail = await broker.queue<Mail>('mail', { attempts: 8, backoffMs: 1000 })
+   *     await using worker = mail.work(job => send(job.value))
+   */
+  readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.withGateway(work)) })
   readonly #server: Server
   readonly #place: Place
   readonly #gate: Gate
@@ -474,6 +482,11 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /** @internal */
+  async withGateway<T>(work: (gateway: Door) => Promise<T>): Promise<T> {
+    return this.#pass(() => work(this.#nowDoor()))
+  }
+
+  /** @internal */
   get engine(): Engine {
     return this.#server.engine
   }
@@ -586,10 +599,9 @@ async function append(
     const key = records[index]?.key ?? null
     return partition ?? (key === null ? unkeyed : door.partitionFor(found, key))
   })
-  const bytesMax = Math.min(found.settings.maxMessageBytes, found.settings.segmentBytes) - batchOverheadBytes
   const window = new Window(appendBytesMax)
   for (const [index, members] of indexes) {
-    for (const { batch, bytes } of batchesOf(members, records, bytesMax)) {
+    for (const { members: batch, bytes } of batchesOf(members, records, found)) {
       await window.add(bytes, async () => {
         const drafts = batch.map(member => records[member] as NewRecord)
         const { baseOffset } = orThrow(await door.produce(topic, index, drafts))
@@ -601,30 +613,10 @@ async function append(
   return places
 }
 
-interface DraftBatch {
-  readonly batch: number[]
-  bytes: number
-}
-
 /** A coordinator that has just begun is asked again. */
 function notYet(error: unknown): null {
   if (error instanceof TidelogError && error.code === 'OVERLOADED') return null
   throw error
-}
-
-/** Cut so that each fits; a record that does not fit by itself is refused by the broker. */
-function batchesOf(members: readonly number[], records: readonly NewRecord[], bytesMax: number): DraftBatch[] {
-  const batches: DraftBatch[] = []
-  for (const member of members) {
-    const bytes = sizeOf(records[member] as NewRecord)
-    const last = batches.at(-1)
-    if (last === undefined || last.bytes + bytes > bytesMax) batches.push({ batch: [member], bytes })
-    else {
-      last.batch.push(member)
-      last.bytes += bytes
-    }
-  }
-  return batches
 }
 
 function textOf(name: unknown, what: string): string {

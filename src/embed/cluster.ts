@@ -7,6 +7,8 @@
 
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
+import type { Door } from '../broker/gateway/gateway.ts'
+import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { DepartureRequest } from '../engine/api/departures.ts'
 import type { PartitionStore } from '../engine/api/storage.ts'
@@ -34,6 +36,7 @@ import { shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import { ClusterMember } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
+import { embeddedTransport } from './queue-transport.ts'
 import { type WithStore, withStore } from './store.ts'
 import { type ClientTls, clientTls } from './tls.ts'
 import { settleUsers } from './users.ts'
@@ -63,6 +66,8 @@ export async function startCluster(options: ClusterStartOptions = {}): Promise<T
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
 export class TestCluster implements AsyncDisposable {
+  /** As a broker's `queue`, through any broker that serves: its workers go on when brokers are killed. */
+  readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.#withGateway(work)) })
   readonly #members: Map<number, ClusterMember>
   readonly #options: CheckedClusterOptions
   /** As the program gave them. */
@@ -146,8 +151,7 @@ export class TestCluster implements AsyncDisposable {
   async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
     this.#assertOpen()
     const [broker] = this.#serving
-    if (broker === undefined)
-      throw new TidelogError('OVERLOADED', 'No majority of the brokers is running and connected.')
+    if (broker === undefined) throw noMajority()
     await this.#awake.during(() => broker.createTopic(name, options))
   }
 
@@ -334,6 +338,19 @@ export class TestCluster implements AsyncDisposable {
     return this.close()
   }
 
+  async #withGateway<T>(work: (gateway: Door) => Promise<T>): Promise<T> {
+    this.#assertOpen()
+    const [broker] = this.#serving
+    if (broker === undefined) throw noMajority()
+    try {
+      return await this.#awake.during(() => broker.withGateway(work))
+    } catch (error) {
+      this.#assertOpen()
+      const isGone = error instanceof TidelogError && error.code === 'CLOSED'
+      throw isGone ? new TidelogError('OVERLOADED', error.message, error) : error
+    }
+  }
+
   /** Resolves when all of them serve that can. */
   async #begin(members: readonly ClusterMember[]): Promise<void> {
     for (const member of members) void member.start().catch(() => {})
@@ -403,6 +420,8 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 }
+
+const noMajority = () => new TidelogError('OVERLOADED', 'No majority of the brokers is running and connected.')
 
 async function all(work: readonly Promise<void>[]): Promise<void> {
   await Promise.all(work)

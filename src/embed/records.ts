@@ -64,18 +64,6 @@ export function consumed(topic: string, partition: number, { records }: ReadReco
   }))
 }
 
-/** About what a record takes in a batch, at most. */
-export function sizeOf({ key, value, headers = [] }: NewRecord): number {
-  const headersBytes = headers.reduce(
-    (sum, [name, bytes]) => sum + Buffer.byteLength(name) + (bytes?.length ?? 0) + 10,
-    0,
-  )
-  return (key?.length ?? 0) + (value?.length ?? 0) + headersBytes + recordOverheadBytes
-}
-
-/** Lengths, deltas, attributes and the count of headers, at their longest. */
-const recordOverheadBytes = 40
-
 function newHeaders(headers: NonNullable<ProducerRecord['headers']>): NonNullable<NewRecord['headers']> {
   const entries = Array.isArray(headers) ? headers : Object.entries(headers)
   return entries.map(entry => {

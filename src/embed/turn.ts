@@ -7,10 +7,10 @@
  * A batch has no more records than a segment is to have, as one ends between batches only.
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
+import { sizeOf } from '../broker/gateway/add-records.ts'
 import type { Done, NewRecord } from '../broker/gateway/gateway.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import { orThrow } from './failure.ts'
-import { sizeOf } from './records.ts'
 
 /** What is longer gains nothing from company, and would be copied to wait for it. */
 const waitingRecordBytesMax = 16 << 10

@@ -1,5 +1,6 @@
 /** The phases of a start that open the ports for clients: HTTP first, so that it can report the progress; Kafka and text last. */
 import { asError } from '../base/errors.ts'
+import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { loadInSteps } from '../platform/load-in-steps.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
@@ -11,6 +12,7 @@ import { Callers } from './http/callers.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
 import { HttpServer } from './http/server.ts'
+import { isWritePath, WriteService } from './http/writes/service.ts'
 import { recoveryOnly } from './kafka/dispatch.ts'
 import { KafkaDoors } from './kafka/listeners.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
@@ -67,6 +69,8 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpServ
       host,
       port,
       hosts: new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames]),
+      writePolicy: settings.httpWrites,
+      isWritePath,
       health,
       tls: tls.main,
       clock: nodeClock,
@@ -116,7 +120,17 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   if (http !== null) {
     const callers = new Callers(authenticator, settings.tls)
     const { startedAtMs } = startup
-    loopDelay = serveRoutes(http, { doors, connections: { kafka, text, http }, backend, callers, startedAtMs })
+    const writes = new WriteService({
+      broker,
+      pass: host.pass,
+      callers,
+      limits: kafka.sharedLimits,
+      onAdmitted: socket => http.admit(socket),
+      clock: nodeClock,
+      onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend(), error, path)),
+    })
+    opened.defer(() => writes.close(graceMsMax))
+    loopDelay = serveRoutes(http, { doors, connections: { kafka, text, http }, backend, callers, writes, startedAtMs })
     opened.defer(() => loopDelay?.close())
   }
   const admit = () => {
@@ -183,11 +197,13 @@ interface RouteParts {
   }
   readonly backend: () => Backend
   readonly callers: Callers
+  readonly writes: WriteService
   readonly startedAtMs: number
 }
 
 /** From now on HTTP answers more than health. Its routes are loaded by the first request for one. */
-function serveRoutes(http: HttpServer, { doors, connections, backend, callers, startedAtMs }: RouteParts): LoopDelay {
+function serveRoutes(http: HttpServer, parts: RouteParts): LoopDelay {
+  const { doors, connections, backend, callers, writes, startedAtMs } = parts
   const loopDelay = new LoopDelay(nodeClock)
   const subject = {
     broker: () => backend().broker,
@@ -200,14 +216,18 @@ function serveRoutes(http: HttpServer, { doors, connections, backend, callers, s
     requestBytes: () => connections.kafka.requestBytes,
     loopDelayMs: loopDelay.ms,
   }
-  http.serve(async () => {
+  const build = async () => {
     await loadInSteps('fastify', import.meta.filename)
     const { buildApp } = await import('./http/app.ts')
-    const onFault = (error: unknown, path: string) =>
-      backend().reportFault(error, { api: path, version: 0, clientId: null })
+    const onFault = (error: unknown, path: string) => reportFault(backend(), error, path)
     return buildApp({ subject, callerOf: request => callers.of(request), pace: http.pace, onFault })
-  }, callers)
+  }
+  http.serve(build, callers, writes)
   return loopDelay
+}
+
+function reportFault(backend: Backend, error: unknown, path: string): void {
+  backend.reportFault(error, { api: path, version: 0, clientId: null })
 }
 
 function doorTexts({ kafka, text, http }: Doors) {

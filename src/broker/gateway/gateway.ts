@@ -29,7 +29,9 @@ import { decodeRecords } from '../records/decode-records.ts'
 import type { Found } from '../records/fetch-read.ts'
 import type { BrokerParts, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
+import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
 import type { PartitionView } from './leader-offsets.ts'
+import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import type { Marks, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { Taken, Wanted } from './take-messages.ts'
 
@@ -202,14 +204,19 @@ export class Door {
   }
 
   /**
-   * Makes a topic as `REGISTER` does: one partition, and in a cluster its writers take turns, in segments that are not too long for
+   * Makes a topic as `REGISTER` does: one partition, with delays, and in a cluster its writers take turns, in segments that are not too long for
    * that. What the broker is given goes before.
    */
   registerTopic(name: string): Promise<Done<{ readonly topic: Topic }>> {
     const { storage, configs } = this.#parts
     const isCluster = storage.nodes().length > 1
     const wanted = isCluster ? Object.entries(registered).filter(([config]) => !configs.given.has(config)) : []
-    return this.createTopic(name, { partitions: 1, configs: Object.fromEntries(wanted) })
+    return this.createTopic(name, { partitions: 1, configs: { ...Object.fromEntries(wanted), [delayConfig]: 'true' } })
+  }
+
+  /** Creates what a queue lacks, and stores the settings of its group that differ. */
+  setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
+    return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(1), { groupId, topic, settings }))
   }
 
   /** The topic is gone when this resolves, and with it what groups had committed of it. */
@@ -270,6 +277,14 @@ export class Door {
       const { baseOffset, logAppendTimeMs } = outcome
       return { error: 'NONE', partition: index, baseOffset, logAppendTimeMs }
     })
+  }
+
+  /** Appends records to the partitions that they belong to, with their delays; see `add-records.ts`. */
+  async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
+    const unsure = this.#isKnown(topic) ? null : await this.#attempt('produce', () => this.find(topic))
+    const found = unsure === null || unsure.error === 'NONE' ? this.#topic(accessRules.produce, topic) : unsure
+    if (found.error !== 'NONE') return { places: [], refusal: found }
+    return addRecords(this, found.topic, records, this.#parts.clock.nowMs())
   }
 
   /** Records from an offset on; when there are none yet, those that come within `waitMs`, or none. */

@@ -1,5 +1,6 @@
 /** The grammar of the text protocol: a command is a word, mostly a topic, and what is left. */
 import { type AccessRule, clusterRule, type OpenRule, topicRule } from '../access/api-permissions.ts'
+import type { Acknowledgement, AcknowledgementType } from '../queues/api.ts'
 
 export type TextCommand =
   | { readonly do: 'register' | 'state'; readonly topic: string }
@@ -13,13 +14,21 @@ export type TextCommand =
       readonly offset: number
       readonly partition: number
     }
+  | { readonly do: 'later'; readonly topic: string; readonly delayMs: number; readonly payload: string }
+  | { readonly do: 'take'; readonly topic: string; readonly group: string; readonly waitMs: number }
+  | {
+      readonly do: 'acknowledge'
+      readonly topic: string
+      readonly group: string
+      readonly acknowledgement: Acknowledgement
+    }
   | { readonly do: 'metrics' | 'help' }
   /** What is no command, with what is to be said of it. */
   | { readonly do: 'refuse'; readonly reply: string }
 
 /** One line, so that it is one in a terminal, too. */
 export const helpText =
-  'OK REGISTER topic | PUT topic text | GET topic [group] | SKIP topic [group] | FETCH topic segment offset [partition] | STATE topic | METRICS | HELP'
+  'OK REGISTER topic | PUT topic text | GET topic [group] | SKIP topic [group] | FETCH topic segment offset [partition] | LATER topic ms text | TAKE topic group [ms] | ACCEPT topic group receipt | REJECT topic group receipt | RENEW topic group receipt | RELEASE topic group receipt [ms] | STATE topic | METRICS | HELP'
 
 /** White space at the end is not part of a command, nor of the text that `PUT` brings. All else stays as it is. */
 export function parseCommand(text: string): TextCommand {
@@ -34,6 +43,15 @@ export function parseCommand(text: string): TextCommand {
       return { do: op === 'GET' ? 'get' : 'skip', topic, group: rest }
     case 'FETCH':
       return topic === null ? refuse('ERR FETCH requires a topic') : fetchOf(topic, rest ?? '')
+    case 'LATER':
+      return topic === null ? refuse('ERR LATER requires a topic') : laterOf(topic, rest ?? '')
+    case 'TAKE':
+      return topic === null ? refuse('ERR TAKE requires a topic') : takeOf(topic, rest ?? '')
+    case 'ACCEPT':
+    case 'REJECT':
+    case 'RENEW':
+    case 'RELEASE':
+      return topic === null ? refuse(`ERR ${op} requires a topic`) : acknowledgeOf(op, topic, rest ?? '')
     case 'REGISTER':
     case 'STATE':
       if (topic === null) return refuse(`ERR ${op} requires a topic`)
@@ -53,6 +71,34 @@ function fetchOf(topic: string, rest: string): TextCommand {
   const [, segment, offset, partition = '0'] = numbers
   return { do: 'fetch', topic, segment: Number(segment), offset: Number(offset), partition: Number(partition) }
 }
+
+function laterOf(topic: string, rest: string): TextCommand {
+  const [start = '', delay] = /^(\d{1,15})(?: |$)/.exec(rest) ?? []
+  if (delay === undefined) return refuse('ERR LATER requires a delay in milliseconds')
+  const payload = rest.slice(start.length)
+  return payload === ''
+    ? refuse('ERR LATER requires a payload')
+    : { do: 'later', topic, delayMs: Number(delay), payload }
+}
+
+function takeOf(topic: string, rest: string): TextCommand {
+  const [, group, wait = '0'] = /^([^ ]{1,249})(?: (\d{1,15}))?$/.exec(rest) ?? []
+  if (group === undefined) return refuse('ERR TAKE requires a group, and may have a wait in milliseconds')
+  return { do: 'take', topic, group, waitMs: Number(wait) }
+}
+
+function acknowledgeOf(op: string, topic: string, rest: string): TextCommand {
+  const [, group, receipt, delay] = /^([^ ]{1,249}) ([^ ]{1,249})(?: (\d{1,15}))?$/.exec(rest) ?? []
+  if (group === undefined || receipt === undefined || (delay !== undefined && op !== 'RELEASE')) {
+    return refuse(`ERR ${op} requires a group and a receipt`)
+  }
+  const type = op.toLowerCase() as AcknowledgementType
+  const acknowledgement = { receipt, type, ...(delay !== undefined && { delayMs: Number(delay) }) }
+  return { do: 'acknowledge', topic, group, acknowledgement }
+}
+
+export const isQueueCommand = (command: TextCommand): boolean =>
+  command.do === 'later' || command.do === 'take' || command.do === 'acknowledge'
 
 const refuse = (reply: string): TextCommand => ({ do: 'refuse', reply })
 
@@ -84,6 +130,9 @@ export const textRules = {
   get: topicRule('READ'),
   skip: topicRule('READ'),
   fetch: topicRule('READ'),
+  later: topicRule('WRITE'),
+  take: topicRule('READ'),
+  acknowledge: topicRule('READ'),
   state: topicRule('DESCRIBE'),
   metrics: clusterRule('DESCRIBE'),
   help: { open: 'it says what can be asked' },

@@ -15,6 +15,7 @@ import type { Door, Refused } from '../gateway/gateway.ts'
 import type { Taken } from '../gateway/take-messages.ts'
 import { helpText, type TextCommand, textRules } from './commands.ts'
 import { type CursorBounds, Cursors } from './cursors.ts'
+import { acknowledge, later, type QueueReply, take } from './queue-commands.ts'
 import { chainOf, metricsOf, partitionsMax, stateOf } from './status-replies.ts'
 
 export interface TextDoorParts {
@@ -44,6 +45,7 @@ const registerPollMs = 10
 const registerPollsMax = 200
 
 const noName: TextReply = { text: 'ERR invalid topic name' }
+const never = new AbortController().signal
 const ok: TextReply = { text: 'OK' }
 const empty: TextReply = { text: 'EMPTY' }
 
@@ -59,18 +61,20 @@ export class TextDoor {
 
   /**
    * A `PUT` has its place in the topic when this returns; so those of one client may be under way side by side. Everything else
-   * waits for what its client asked before. `client` is the broker as the client may use it.
+   * waits for what its client asked before. `client` is the broker as the client may use it. `signal` ends the wait of a `TAKE`.
    */
-  async run(command: TextCommand, client = this.#parts.door): Promise<TextReply> {
-    const bytes = command.do === 'put' ? 'producer_byte_rate' : 'consumer_byte_rate'
-    const quiet = client.quiet(['request_percentage', bytes])
+  async run(command: TextCommand, client = this.#parts.door, signal = never): Promise<TextReply> {
+    const bytes = 'payload' in command ? 'producer_byte_rate' : 'consumer_byte_rate'
+    // A lock must not run out while its acknowledgement waits for the bytes that were taken.
+    const quiet = client.quiet(command.do === 'acknowledge' ? ['request_percentage'] : ['request_percentage', bytes])
     if (quiet !== null) await quiet
-    const reply = await client.timed(() => this.#run(command, client))
-    client.charge(bytes, command.do === 'put' ? command.payload.length : reply.text.length)
+    const reply = await client.timed(() => this.#run(command, client, signal))
+    // The queue charges for what it delivers.
+    if (command.do !== 'take') client.charge(bytes, 'payload' in command ? command.payload.length : reply.text.length)
     return reply
   }
 
-  #run(command: TextCommand, client: Door): Promise<TextReply> | TextReply {
+  #run(command: TextCommand, client: Door, signal: AbortSignal): Promise<TextReply> | TextReply {
     switch (command.do) {
       case 'refuse':
         return { text: command.reply }
@@ -89,6 +93,12 @@ export class TextDoor {
         return this.#take(client, command)
       case 'fetch':
         return withTopic(client, command.topic, topic => fetch(client, topic, command))
+      case 'later':
+        return onQueue(command.topic, () => later(client, command))
+      case 'take':
+        return onQueue(command.topic, () => take(client, command, signal))
+      case 'acknowledge':
+        return onQueue(command.topic, () => acknowledge(client, command))
       default:
         return unreachable(command)
     }
@@ -168,6 +178,12 @@ async function put(door: Door, name: string, payload: string): Promise<TextReply
   if (newTopicNameProblem(name) !== null) return noName
   const done = await door.produce(name, null, [{ value: Buffer.from(payload) }])
   return done.error === 'NONE' ? ok : errorOf(done, name)
+}
+
+async function onQueue(topic: string, work: () => Promise<QueueReply>): Promise<TextReply> {
+  if (newTopicNameProblem(topic) !== null) return noName
+  const reply = await work()
+  return 'text' in reply ? reply : errorOf(reply, topic)
 }
 
 async function withTopic(door: Door, name: string, work: (topic: Topic) => Promise<TextReply>): Promise<TextReply> {

@@ -172,6 +172,12 @@ export const optionTable = [
     help: 'host names that the HTTP listener accepts, besides localhost, IP addresses, --host and --advertise',
   },
   {
+    name: 'http-writes',
+    value: 'WHO',
+    default: 'local',
+    help: 'who may produce and use queues over HTTP: local (authenticated clients; without authentication, localhost only), any or off',
+  },
+  {
     name: 'shards',
     value: 'N',
     default: '1',
@@ -464,6 +470,7 @@ function interpret(
     textPort: read('text-port', parseDoorPort),
     httpPort: read('http-port', parseDoorPort),
     httpNames: read('http-names', parseNames) ?? [],
+    ...(find('http-writes') && { httpWrites: read('http-writes', oneOf(httpWrites)) }),
     firstUser: readFirstUser(find('first-user'), find('first-user-file'), readFile, errors),
     insecureListen,
     acceptDataLoss: read('accept-data-loss', parseSwitch),
@@ -472,7 +479,7 @@ function interpret(
     takeOver: read('take-over', parseSwitch),
     ...(find('journal-store') && { journalStore: read('journal-store', parseVolume) }),
     ...(read('stateless', parseSwitch) === true && { isStateless: true }),
-    logLevel: read('log-level', parseLogLevel),
+    logLevel: read('log-level', oneOf(logLevels)),
   }
   if (insecureListen === false) {
     if (host !== undefined && !isLoopback(host) && tls === null) errors.push(openToAll(host, cluster !== null))
@@ -680,6 +687,6 @@ function parseRestore(text: string): boolean | ClusterName | Problem {
   return /^[\w-]{1,64}$/.test(text) ? text : new Problem('must be true, false or the id of a cluster')
 }
 
-function parseLogLevel(text: string): LogLevel | Problem {
-  return logLevels.find(level => level === text) ?? new Problem(`must be one of ${logLevels.join(', ')}`)
+function oneOf<Word extends string>(words: readonly Word[]): (text: string) => Word | Problem {
+  return text => words.find(word => word === text) ?? new Problem(`must be one of ${words.join(', ')}`)
 }

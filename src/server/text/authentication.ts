@@ -6,11 +6,12 @@ import type { TextReply } from '../../broker/text/text-service.ts'
 import { AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
 import type { TextContent } from '../../wire/text.ts'
 import { asUser, type Caller, isStranger, type Visitor } from '../auth/caller.ts'
+import type { WatchClient } from './connection.ts'
 
 export interface TextClientParts {
   readonly authenticator: Authenticator
   /** Answers one command. It has begun when the call returns. */
-  readonly run: (content: TextContent, caller: Caller) => Promise<TextReply>
+  readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
 }
 
 const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
@@ -35,13 +36,13 @@ export class TextClient {
     return isOver ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
-  async run(content: TextContent): Promise<TextReply> {
+  async run(content: TextContent, watch: WatchClient): Promise<TextReply> {
     const { authenticator, run } = this.#parts
     const [, user, password] = ('text' in content && /^AUTH (\S+) (.+?)\s*$/.exec(content.text)) || []
     if (authenticator.mechanisms !== null && user !== undefined && password !== undefined) {
       return this.#logIn(user, password)
     }
-    return this.isGuest && 'text' in content ? needsLogin : run(content, this.#visitor)
+    return this.isGuest && 'text' in content ? needsLogin : run(content, this.#visitor, watch)
   }
 
   async #logIn(user: string, password: string): Promise<TextReply> {

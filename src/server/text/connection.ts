@@ -1,17 +1,22 @@
 /** The text protocol as a service of connections: commands in their order, replies as frames or lines. */
 
-import type { Door } from '../../broker/gateway/gateway.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import { parseCommand } from '../../broker/text/commands.ts'
-import type { TextDoor, TextReply } from '../../broker/text/text-service.ts'
+import type { TextReply } from '../../broker/text/text-service.ts'
+import { monotonicMs } from '../../platform/real-time.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
 import { CommandTurns } from '../net/command-order.ts'
 import type { SentAnswer, Service } from '../net/connection.ts'
 
+/** Calls back if the client goes while a command waits. Returns the function that ends the watch. */
+export type WatchClient = (onGone: () => void) => () => void
+
+/** `echo TAKE … | nc` ends its input right behind the command, and still wants the reply. A later end means that the client is gone. */
+const endOfInputMsMax = 250
+
 /** One client, as it is served. */
 export interface ServedClient {
   /** Answers one command. It has begun when the call returns. */
-  run(content: TextContent): Promise<TextReply>
+  run(content: TextContent, watch: WatchClient): Promise<TextReply>
   /** Whether it has yet to log in. */
   readonly isGuest?: boolean
   readonly whyOver?: string | null
@@ -30,7 +35,7 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
     answerSize: ({ content }) => (isPut(content) ? 'small' : 'large'),
     async answer({ mode, content }, connection) {
       const { client, turns } = visitOf(connection)
-      const reply = await turns.run(isPut(content), () => client.run(content))
+      const reply = await turns.run(isPut(content), () => client.run(content, onGone => watch(connection, onGone)))
       return answerOf(mode, reply)
     },
   }
@@ -38,11 +43,14 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
 
 /** Those may be under way side by side: each has its place in its topic when it has begun. */
 export function isPut(content: TextContent): boolean {
-  return 'text' in content && content.text.startsWith('PUT ')
+  return 'text' in content && (content.text.startsWith('PUT ') || content.text.startsWith('LATER '))
 }
 
-export async function runCommand(door: TextDoor, content: TextContent, client?: Door): Promise<TextReply> {
-  return 'text' in content ? door.run(parseCommand(content.text), client) : { text: content.fault }
+function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
+  const beganMs = monotonicMs()
+  const onEnd = () => monotonicMs() - beganMs > endOfInputMsMax && onGone()
+  signal.addEventListener('abort', onEnd)
+  return () => signal.removeEventListener('abort', onEnd)
 }
 
 /** Length and text are one buffer: there are clients that take what comes first for all. */

@@ -2,10 +2,9 @@
  * The door of the text protocol: a port of its own, and `/text` on that of HTTP. Both are the same door behind, so that
  * whoever comes by either shares the cursors.
  */
-import { NewestMap } from '../../base/newest-map.ts'
 import type { Broker } from '../../broker/broker.ts'
-import type { Door } from '../../broker/gateway/gateway.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
+import { isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
 import { TextDoor, type TextReply } from '../../broker/text/text-service.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -14,18 +13,19 @@ import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
 import { type Caller, type Visitor, visitorFrom } from '../auth/caller.ts'
+import { CallerGateways } from '../auth/caller-gateways.ts'
+import type { Problem } from '../http/problem.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
 import type { LoginLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
 import { Listener } from '../net/listener.ts'
+import { Waits } from '../net/waits.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { TlsDoor } from '../tls/handshake.ts'
 import { TextClient } from './authentication.ts'
-import { runCommand, textService } from './connection.ts'
+import { textService, type WatchClient } from './connection.ts'
 import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
-
-const callersMax = 1_000
 
 export interface TextServerOptions {
   readonly host: string
@@ -56,7 +56,9 @@ export class TextServer {
   readonly #options: TextServerOptions
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
-  #door: { readonly broker: Broker; readonly text: TextDoor; readonly byCaller: NewestMap<string, Door> } | null = null
+  #door: { readonly broker: Broker; readonly text: TextDoor } | null = null
+  readonly #gateways = new CallerGateways()
+  readonly #waits = new Waits()
 
   private constructor(options: TextServerOptions) {
     this.#options = options
@@ -108,12 +110,14 @@ export class TextServer {
   get webSocketRoute(): WebSocketRoute {
     return {
       messageBytesMax: Math.min(this.#options.limits.frameBytesMax, messageBytesLimit),
-      onConnection: (socket, remote, { visitor }) => this.#sockets.accept(socket, remote, this.#clientOf(visitor)),
+      onConnection: (socket, remote, { visitor, writeRefusal }) =>
+        this.#sockets.accept(socket, remote, this.#clientOf(visitor, writeRefusal)),
     }
   }
 
   /** Gives what is in flight `graceMs` to be answered, and commits what has been sent. */
   async close(graceMs: number): Promise<void> {
+    this.#waits.stop()
     await Promise.all([this.#listener?.close(graceMs), this.#sockets.close(graceMs)])
     await this.#door?.text.close()
   }
@@ -123,19 +127,28 @@ export class TextServer {
     await Promise.all([this.#listener?.close(0), this.#sockets.close(0)])
   }
 
-  #clientOf(visitor: Visitor): TextClient {
+  /** `queueRefusal`: why a client of the HTTP port may not use queues. */
+  #clientOf(visitor: Visitor, queueRefusal: Problem | null = null): TextClient {
     const { authenticator, pass = work => work() } = this.#options
-    const run = (content: TextContent, caller: Caller) => pass(() => this.#run(content, caller))
+    const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
+      if (!('text' in content)) return { text: content.fault }
+      const command = parseCommand(content.text)
+      if (queueRefusal !== null && isQueueCommand(command)) return { text: `ERR ${queueRefusal.message}` }
+      return pass(() => this.#run(command, caller, watch))
+    }
     return new TextClient(visitor, { authenticator, run })
   }
 
-  #run(content: TextContent, caller: Caller): Promise<TextReply> {
-    const { text, broker, byCaller } = this.#current()
-    const key = JSON.stringify([caller.clientHost, caller.principal, caller.alias])
-    const door = byCaller.get(key) ?? broker.door(caller.principal, caller.clientHost, caller.alias)
-    // Those of callers who were there last are kept: they know whose turn it is among partitions.
-    byCaller.set(key, door)
-    return runCommand(text, content, door)
+  #run(command: TextCommand, caller: Caller, watch: WatchClient): Promise<TextReply> {
+    const { text, broker } = this.#current()
+    const gateway = this.#gateways.of(broker, caller)
+    if (command.do !== 'take') return text.run(command, gateway)
+    const wait = this.#waits.begin()
+    const unwatch = watch(() => wait.abort())
+    return text.run(command, gateway, wait.signal).finally(() => {
+      unwatch()
+      this.#waits.end(wait)
+    })
   }
 
   #current() {
@@ -152,7 +165,7 @@ export class TextServer {
       raft: () => engine.raft,
       address: () => addressText({ host, port: this.port }),
     })
-    this.#door = { broker, text, byCaller: new NewestMap(callersMax) }
+    this.#door = { broker, text }
     return this.#door
   }
 }

@@ -167,7 +167,7 @@ class TextWebSocket {
     this.#inFlightBytes += bytes.length
     this.#pace()
     this.#turns
-      .run(isPut(content), () => this.#whenRead(() => this.#client.run(content)))
+      .run(isPut(content), () => this.#whenRead(() => this.#client.run(content, onGone => this.#watch(onGone))))
       .then(
         ({ text, settled }) => {
           if (this.#socket.readyState !== this.#socket.OPEN) return settled?.(false)
@@ -189,6 +189,12 @@ class TextWebSocket {
         this.#pace()
         if (this.#inFlight === 0) this.#onEmpty?.()
       })
+  }
+
+  #watch(onGone: () => void): () => void {
+    if (this.#socket.readyState !== this.#socket.OPEN) onGone()
+    this.#socket.on('close', onGone)
+    return () => this.#socket.off('close', onGone)
   }
 
   #touch(): void {

@@ -1,0 +1,130 @@
+/**
+ * Appends records that may have delays and belong to several partitions. All are validated before the first is written. A partition's
+ * batches are written one after the other, up to the first that fails, so that a client which sends the rest again keeps their order.
+ */
+import type { Topic } from '../../engine/api/storage.ts'
+import { batchHeaderBytes } from '../../wire/record-batch.ts'
+import { delayHeader } from '../queues/queue-reader.ts'
+import type { Door, NewRecord, Refused } from './gateway.ts'
+
+export interface AddedRecord extends NewRecord {
+  /** By the key when left out. The records of a call that have no key go to one partition together. */
+  readonly partition?: number | undefined
+  /** Queues deliver the record only after this time. */
+  readonly delayMs?: number | undefined
+}
+
+export interface RecordPlace {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface AddedRecords {
+  /** Null for a record that is not known to be written. Empty if the call was refused before anything was. */
+  readonly places: readonly (RecordPlace | null)[]
+  readonly refusal: Refused | null
+}
+
+/** Lengths, deltas, attributes and the count of headers, at their longest. */
+const recordOverheadBytes = 40
+const headerOverheadBytes = 10
+
+/** The first batch of each partition has its offsets when this returns. */
+export async function addRecords(
+  gateway: Pick<Door, 'partitionFor' | 'produce'>,
+  topic: Topic,
+  given: readonly AddedRecord[],
+  nowMs: number,
+): Promise<AddedRecords> {
+  for (const record of given) {
+    const refusal = refusalOf(record, topic)
+    if (refusal !== null) return { places: [], refusal }
+  }
+  const records = given.map(record => withDelay(record, nowMs))
+  let unkeyed: number | undefined
+  const byPartition = Map.groupBy(given.keys(), index => {
+    const { partition, key = null } = given[index] as AddedRecord
+    if (partition !== undefined || key !== null) return partition ?? gateway.partitionFor(topic, key)
+    unkeyed ??= gateway.partitionFor(topic, null)
+    return unkeyed
+  })
+  const places: (RecordPlace | null)[] = records.map(() => null)
+  const refusals = await Promise.all(
+    [...byPartition].map(async ([partition, indexes]) => {
+      for (const { members } of batchesOf(indexes, records, topic)) {
+        const batch = members.map(index => records[index] as NewRecord)
+        const done = await gateway.produce(topic.name, partition, batch)
+        if (done.error !== 'NONE') return done
+        for (const [at, index] of members.entries()) places[index] = { partition, offset: done.baseOffset + at }
+      }
+      return null
+    }),
+  )
+  return { places, refusal: refusals.find(refusal => refusal !== null) ?? null }
+}
+
+export interface DraftBatch {
+  readonly members: number[]
+  bytes: number
+}
+
+/** Cuts the records at `indexes` so that each batch fits the topic. A record that does not fit by itself is a batch of its own. */
+export function batchesOf(indexes: readonly number[], records: readonly NewRecord[], topic: Topic): DraftBatch[] {
+  const bytesMax = recordBytesMax(topic)
+  const batches: DraftBatch[] = []
+  for (const index of indexes) {
+    const bytes = sizeOf(records[index] as NewRecord)
+    const last = batches.at(-1)
+    if (last === undefined || last.bytes + bytes > bytesMax) batches.push({ members: [index], bytes })
+    else {
+      last.members.push(index)
+      last.bytes += bytes
+    }
+  }
+  return batches
+}
+
+/** The most that a record takes in a batch. */
+export function sizeOf(record: NewRecord): number {
+  return contentBytes(record) + (record.headers?.length ?? 0) * headerOverheadBytes + recordOverheadBytes
+}
+
+function contentBytes({ key, value, headers = [] }: NewRecord): number {
+  let bytes = (key?.length ?? 0) + (value?.length ?? 0)
+  for (const [name, content] of headers) bytes += Buffer.byteLength(name) + (content?.length ?? 0)
+  return bytes
+}
+
+function recordBytesMax({ settings }: Topic): number {
+  return Math.min(settings.maxMessageBytes, settings.segmentBytes) - batchHeaderBytes
+}
+
+function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
+  const { name, settings, partitions } = topic
+  const { partition = 0, delayMs } = record
+  if (partition >= partitions.length) {
+    return invalid(`The topic ${name} has no partition ${partition}; its last is ${partitions.length - 1}.`)
+  }
+  if (contentBytes(record) > recordBytesMax(topic)) {
+    const limit = settings.segmentBytes < settings.maxMessageBytes ? 'segment.bytes' : 'max.message.bytes'
+    return {
+      error: 'MESSAGE_TOO_LARGE',
+      message: `A record of ${contentBytes(record)} bytes exceeds ${limit} of ${name}.`,
+    }
+  }
+  if (settings.compacts && record.key == null)
+    return invalid(`The topic ${name} is compacted, so a record needs a key.`)
+  if (delayMs === undefined) return null
+  if (!settings.allowsDelays) return invalid(`The topic ${name} has no delays; set tidelog.share.delay.enable=true.`)
+  if (!settings.deletesOld || settings.retentionMs < 0 || delayMs < settings.retentionMs) return null
+  return invalid(`A delay of ${delayMs} ms outlasts the record: retention.ms of ${name} is ${settings.retentionMs}.`)
+}
+
+const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })
+
+function withDelay(record: AddedRecord, nowMs: number): NewRecord {
+  if (record.delayMs === undefined) return record
+  const others = (record.headers ?? []).filter(([name]) => name !== delayHeader)
+  const dueMs = Math.min(Math.ceil(nowMs) + record.delayMs, Number.MAX_SAFE_INTEGER)
+  return { ...record, headers: [...others, [delayHeader, Buffer.from(String(dueMs))]] }
+}

@@ -1,0 +1,48 @@
+/** The counts of a queue, summed over the partitions of its topic. */
+import type { Outcome, QueueCounts } from '../queues/api.ts'
+import type { Door } from './gateway.ts'
+
+export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders'>
+
+/** Fails if a partition does not respond: a sum without it would look like fewer jobs. */
+export async function countQueue(
+  gateway: Door,
+  groupId: string,
+  topic: string,
+): Promise<Outcome<{ readonly counts: QueueTotals }>> {
+  const described = await gateway.queues.describe(groupId, topic)
+  if (described.error === 'GROUP_ID_NOT_FOUND') return countRecords(gateway, topic)
+  if (described.error !== 'NONE') return described
+  const silent = described.partitions.find(({ counts }) => counts === null)
+  if (silent !== undefined) {
+    return { error: 'LEADER_NOT_AVAILABLE', message: `${topic}-${silent.partition} has no counts: ${silent.problem}` }
+  }
+  const all = described.partitions.flatMap(({ counts }) => counts ?? [])
+  const sum = (of: (counts: QueueCounts) => number) => all.reduce((total, counts) => total + of(counts), 0)
+  const ages = all.map(({ oldestAgeMs }) => oldestAgeMs)
+  const counts = {
+    ready: sum(({ ready }) => ready),
+    locked: sum(({ locked }) => locked),
+    delayed: sum(({ delayed }) => delayed),
+    blocked: sum(({ blocked }) => blocked),
+    dead: sum(({ dead }) => dead),
+    expired: sum(({ expired }) => expired),
+    oldestAgeMs: ages.includes(null) ? null : Math.max(0, ...(ages as number[])),
+    deadLettersWaiting: sum(({ deadLettersWaiting }) => deadLettersWaiting),
+    deadLetterProblem: all.find(({ deadLetterProblem }) => deadLetterProblem !== null)?.deadLetterProblem ?? null,
+  }
+  return { error: 'NONE', counts }
+}
+
+/** In a cluster that has never used a queue, every record is ready. Asking must not raise its feature level. */
+async function countRecords(gateway: Door, name: string): Promise<Outcome<{ readonly counts: QueueTotals }>> {
+  const found = gateway.topic(name)
+  if (found.error !== 'NONE') return found
+  let ready = 0
+  for (const marks of await Promise.all(found.topic.partitions.map(one => gateway.marks(found.topic, one)))) {
+    if (marks.error !== 'NONE') return marks
+    ready += marks.highWatermark - marks.logStartOffset
+  }
+  const others = { locked: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: ready === 0 ? 0 : null }
+  return { error: 'NONE', counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null } }
+}

@@ -1,0 +1,140 @@
+/**
+ * Sets a queue up: its topic, its dead-letter topic and the configs of its group. Every program does this at every start, so only what
+ * differs is changed, and only that needs an ACL. The settings are validated before anything is created.
+ */
+import { groupConfig } from '../../config/group-configs.ts'
+import { newTopicNameProblem } from '../../config/topic-names.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { IncrementalAlterConfigsResponse } from '../../wire/messages/incremental-alter-configs.ts'
+import { accessRules } from '../access/api-permissions.ts'
+import { configOperations } from '../admin/config-changes.ts'
+import { resourceTypes } from '../admin/config-resources.ts'
+import { incrementalAlterConfigs } from '../handlers/incremental-alter-configs.ts'
+import type { RequestContext } from '../request/context.ts'
+import type { Done, Door, Refused } from './gateway.ts'
+
+/** As a client gave them, unchecked. */
+export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
+
+type Gateway = Pick<Door, 'find' | 'createTopic' | 'refusal'>
+type Configs = readonly (readonly [name: string, value: string])[]
+
+export const delayConfig = 'tidelog.share.delay.enable'
+const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
+const configNames = {
+  attempts: 'share.delivery.count.limit',
+  backoffMs: 'tidelog.share.retry.backoff.ms',
+  backoffMsMax: 'tidelog.share.retry.backoff.max.ms',
+  lockMs: 'share.record.lock.duration.ms',
+  order: 'tidelog.share.order',
+  deadLetters: 'errors.deadletterqueue.topic.name',
+} as const
+const partitionsMax = 10_000
+
+export async function setUpQueue(
+  gateway: Gateway,
+  context: RequestContext,
+  { groupId, topic, settings }: { readonly groupId: string; readonly topic: string; readonly settings: QueueSettings },
+): Promise<Done> {
+  const problem = problemIn(settings, topic, context)
+  if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
+  const changes = changesOfGroup(gateway, context, groupId, settings)
+  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  const refusal =
+    (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
+    (await setUpTopic(gateway, context, topic, partitions, delayConfig)) ??
+    (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes)) ??
+    (await setConfigs(context, resourceTypes.group, groupId, changes, false))
+  return refusal ?? { error: 'NONE' }
+}
+
+function problemIn(settings: QueueSettings, topic: string, { parts }: RequestContext): string | null {
+  for (const [name, value] of Object.entries(settings)) {
+    const isText = name === 'order' || name === 'deadLetters'
+    if (value == null || (isText ? typeof value === 'string' : Number.isSafeInteger(value))) continue
+    return `${name} must be a ${isText ? 'string' : 'whole number'}.`
+  }
+  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
+    return `partitions must be from 1 to ${partitionsMax}.`
+  }
+  const wrongName = newTopicNameProblem(topic) ?? (deadLetters == null ? null : newTopicNameProblem(deadLetters))
+  if (wrongName !== null || deadLetters == null) return wrongName
+  if (deadLetters === topic) return "The dead-letter topic must not be the queue's own topic."
+  const overrides = new Map([[configNames.deadLetters, deadLetters]])
+  const prefix = groupConfig(parts.configs, overrides).share.deadLetters?.requiredPrefix ?? ''
+  if (deadLetters.startsWith(prefix)) return null
+  return `The name of a dead-letter topic must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix).`
+}
+
+function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: string, settings: QueueSettings): Configs {
+  const wanted = Object.entries(configNames).flatMap(([setting, name]) => {
+    const value = settings[setting as keyof QueueSettings]
+    return value == null ? [] : [[name, String(value)] as const]
+  })
+  const copying = settings.deadLetters == null ? [] : [['errors.deadletterqueue.copy.record.enable', 'true'] as const]
+  // A client that may not describe the group does not learn here what its configs are.
+  const maySee = gateway.refusal(accessRules.describeGroups, groupId) === null
+  const overrides = groupConfigsOf(context.parts.storage).overrides(groupId)
+  return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
+}
+
+/** A worker needs no ACL for a dead-letter topic that its group has already. */
+async function setUpDeadLetters(gateway: Gateway, context: RequestContext, name: string, changes: Configs) {
+  const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig)
+  const isKnown = changes.every(([config]) => config !== configNames.deadLetters)
+  return isKnown && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
+}
+
+/** `flag` is enabled unless the topic sets it itself: an operator's `false` stays. */
+async function setUpTopic(
+  gateway: Gateway,
+  context: RequestContext,
+  name: string,
+  partitions: number | undefined,
+  flag: string,
+): Promise<Refused | null> {
+  const found = await findOrCreate(gateway, name, partitions, flag)
+  if (found.error !== 'NONE') return found
+  if (found.topic.configs.has(flag)) return null
+  const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true']], false)
+  // The queue works without delays, and a job with one is refused with the name of the config.
+  return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
+}
+
+async function findOrCreate(
+  gateway: Gateway,
+  name: string,
+  partitions: number | undefined,
+  flag: string,
+): Promise<Done<{ readonly topic: Topic }>> {
+  const found = await gateway.find(name)
+  if (found.error !== 'UNKNOWN_TOPIC_OR_PARTITION' && found.error !== 'TOPIC_AUTHORIZATION_FAILED') return found
+  const created = await gateway.createTopic(name, { partitions: partitions ?? -1, configs: { [flag]: 'true' } })
+  if (created.error !== 'TOPIC_ALREADY_EXISTS') return created
+  const again = await gateway.find(name)
+  if (again.error !== 'UNKNOWN_TOPIC_OR_PARTITION') return again
+  return { error: 'LEADER_NOT_AVAILABLE', message: `Another client is creating the topic ${name}; try again.` }
+}
+
+async function setConfigs(
+  context: RequestContext,
+  resourceType: number,
+  resourceName: string,
+  changes: Configs,
+  validateOnly: boolean,
+): Promise<Refused | null> {
+  if (changes.length === 0) return null
+  const configs = changes.map(([name, value]) => ({ name, value, configOperation: configOperations.set }))
+  const request = { resources: [{ resourceType, resourceName, configs }], validateOnly }
+  const { responses } = (await incrementalAlterConfigs.handle(request, context)) as IncrementalAlterConfigsResponse
+  const error = kafkaErrorName(responses[0]?.errorCode ?? -1)
+  if (error === 'NONE') return null
+  const names = changes.map(([name]) => name).join(', ')
+  if (error.endsWith('AUTHORIZATION_FAILED')) {
+    return { error, message: `Not authorised to set ${names} of ${resourceName}; that needs ALTER_CONFIGS.` }
+  }
+  return { error, message: responses[0]?.errorMessage ?? `${names} of ${resourceName} could not be set: ${error}.` }
+}

@@ -1,0 +1,72 @@
+/** The calls of a queue as calls of a broker in this process. */
+import { type ErrorCode, TidelogError } from '../base/errors.ts'
+import type { AddedRecord } from '../broker/gateway/add-records.ts'
+import type { Done, Door, Refused } from '../broker/gateway/gateway.ts'
+import { countQueue } from '../broker/gateway/queue-counts.ts'
+import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
+import type { TakenRecord } from '../broker/queues/api.ts'
+import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
+
+/** Runs work with the gateway of a broker that serves now. */
+export type WithGateway = <T>(work: (gateway: Door) => Promise<T>) => Promise<T>
+
+const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
+  invalid: 'REFUSED',
+  denied: 'REFUSED',
+  failed: 'REFUSED',
+  unknownTopic: 'NOT_FOUND',
+  tooLarge: 'TOO_LARGE',
+  lockLost: 'LOCK_LOST',
+  unavailable: 'OVERLOADED',
+}
+
+export function embeddedTransport(withGateway: WithGateway): Transport {
+  const ask = async <T>(work: (gateway: Door) => Promise<Done<T>>): Promise<T> => {
+    const done = await withGateway(work)
+    if (done.error !== 'NONE') throw errorOf(done as Refused)
+    return done as T
+  }
+  return {
+    async setUp({ topic, group }, settings) {
+      await ask(gateway => gateway.setUpQueue(group, topic, settings))
+    },
+    async add(topic, records) {
+      const { places, refusal } = await withGateway(gateway => gateway.addRecords(topic, records.map(recordOf)))
+      return { places, error: refusal === null ? null : errorOf(refusal) }
+    },
+    async take({ topic, group }, recordsMax, waitMs, signal) {
+      const taken = await ask(({ queues }) => queues.take({ groupId: group, topic, recordsMax, waitMs, signal }))
+      return taken.records.map(deliveryOf)
+    },
+    async acknowledge({ topic, group }, acknowledgements) {
+      const { results } = await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
+      return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
+    },
+    async info({ topic, group }) {
+      return (await ask(gateway => countQueue(gateway, group, topic))).counts
+    },
+    async retryDead({ group }) {
+      const { retried, skipped } = await ask(({ queues }) => queues.retry(group))
+      return { retried, skipped }
+    },
+  }
+}
+
+function errorOf({ error, message }: Refused): TidelogError {
+  return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
+}
+
+function recordOf({ key, value, headers, delayMs }: OutgoingRecord): AddedRecord {
+  return {
+    key: key === null ? null : bufferOf(key),
+    value: bufferOf(value),
+    headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)]),
+    delayMs: delayMs === 0 ? undefined : delayMs,
+  }
+}
+
+function deliveryOf(record: TakenRecord): Delivery {
+  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value } = record
+  const headers = record.headers.map(header => [header.key, header.value] as const)
+  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+}

@@ -1,0 +1,21 @@
+/** The broker's gateway for each recent caller. It remembers the caller's ACL results, and whose turn it is among partitions. */
+import { NewestMap } from '../../base/newest-map.ts'
+import type { Broker } from '../../broker/broker.ts'
+import type { Door } from '../../broker/gateway/gateway.ts'
+import type { Caller } from './caller.ts'
+
+const callersMax = 1_000
+
+export class CallerGateways {
+  #broker: Broker | null = null
+  #byCaller = new NewestMap<string, Door>(callersMax)
+
+  of(broker: Broker, { principal, clientHost, alias }: Caller): Door {
+    if (this.#broker !== broker) this.#byCaller = new NewestMap(callersMax)
+    this.#broker = broker
+    const key = JSON.stringify([clientHost, principal, alias])
+    const gateway = this.#byCaller.get(key) ?? broker.door(principal, clientHost, alias)
+    this.#byCaller.set(key, gateway)
+    return gateway
+  }
+}

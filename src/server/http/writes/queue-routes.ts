@@ -1,0 +1,111 @@
+/** The routes that produce records and work on queues. Their shapes are promised in docs/http.md. */
+import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
+import { countQueue } from '../../../broker/gateway/queue-counts.ts'
+import { type Acknowledgement, acknowledgementTypes, type TakenRecord } from '../../../broker/queues/api.ts'
+import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
+import { problemOf, type Reply, refusedReply, type WriteCall, type WriteRoute } from './route.ts'
+
+export const queueRoutes: Readonly<Record<string, WriteRoute>> = {
+  '/api/v1/topics/:name/records': { quotas: ['request_percentage', 'producer_byte_rate'], run: produce },
+  '/api/v1/groups/:name/take': { quotas: ['request_percentage', 'consumer_byte_rate'], run: take },
+  '/api/v1/groups/:name/acknowledge': { quotas: ['request_percentage'], run: acknowledge },
+  '/api/v1/groups/:name/setup': { quotas: ['request_percentage'], run: setUp },
+  '/api/v1/groups/:name/info': { quotas: ['request_percentage'], run: info },
+  '/api/v1/groups/:name/retry': { quotas: ['request_percentage'], run: retry },
+}
+
+const recordsMax = 10_000
+/** A longer wait is cut short: the user's credentials and ACLs are checked again with the next request. */
+const waitMsMax = 30_000
+const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs'] as const
+const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const
+const confirmed = { code: 'OK' }
+
+const ok = (body: object): Reply => ({ status: 200, body })
+
+async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<Reply> {
+  const records = listIn(objectIn(body, 'the body', ['records']).records, 'records', recordsMax).map(recordIn)
+  gateway.charge('producer_byte_rate', bodyBytes)
+  const { places, refusal } = await gateway.addRecords(name, records)
+  if (refusal === null) return ok({ records: places })
+  return refusedReply(refusal, places.length === 0 ? {} : { records: places })
+}
+
+function recordIn(given: unknown, index: number): AddedRecord {
+  const at = `records[${index}]`
+  const { key, value, headers, partition, timestampMs, delayMs } = objectIn(given, at, recordFields)
+  if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
+  const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
+  return {
+    key: bytesIn(key, `${at}.key`),
+    value: bytesIn(value, `${at}.value`),
+    headers: headers == null ? [] : headersIn(headers, `${at}.headers`),
+    partition: numberIn(partition, `${at}.partition`, 0),
+    delayMs: numberIn(delayMs, `${at}.delayMs`, 0),
+    ...(time !== undefined && { timestampMs: time }),
+  }
+}
+
+async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall): Promise<Reply> {
+  const { topic, max, waitMs } = objectIn(body, 'the body', ['topic', 'max', 'waitMs'])
+  const taken = await gateway.queues.take({
+    groupId: name,
+    topic: textIn(topic, 'topic'),
+    recordsMax: numberIn(max, 'max', 1) ?? 1,
+    waitMs: Math.min(numberIn(waitMs, 'waitMs', 0) ?? 0, waitMsMax),
+    bytesMax: responseBytesMax,
+    signal: signal(),
+  })
+  if (taken.error !== 'NONE') return refusedReply(taken)
+  return { status: 200, body: { records: taken.records.map(takenToJson) }, onUnsent: taken.giveBack }
+}
+
+function takenToJson(record: TakenRecord) {
+  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
+  const headers = record.headers.map(({ key, value }) => [key, bytesToJson(value)])
+  const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
+  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+}
+
+async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const { topic, acknowledgements } = objectIn(body, 'the body', ['topic', 'acknowledgements'])
+  const asked = listIn(acknowledgements, 'acknowledgements', recordsMax).map(acknowledgementIn)
+  const done = await gateway.queues.acknowledge(name, textIn(topic, 'topic'), asked)
+  if (done.error !== 'NONE') return refusedReply(done)
+  const results = done.results.map(result => {
+    if (result.error !== 'NONE') return problemOf(result)
+    return result.lockMs > 0 ? { ...confirmed, lockMs: result.lockMs } : confirmed
+  })
+  const failed = done.results.find(result => result.error !== 'NONE')
+  return failed === undefined ? ok({ results }) : refusedReply(failed, { results })
+}
+
+function acknowledgementIn(given: unknown, index: number): Acknowledgement {
+  const at = `acknowledgements[${index}]`
+  const fields = objectIn(given, at, acknowledgementFields)
+  const type = acknowledgementTypes.find(known => known === fields.type)
+  if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${acknowledgementTypes.join(', ')}`)
+  const receipt = textIn(fields.receipt, `${at}.receipt`)
+  const delayMs = numberIn(fields.delayMs, `${at}.delayMs`, 0)
+  if (delayMs === undefined) return { receipt, type }
+  if (type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
+  return { receipt, type, delayMs }
+}
+
+async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const known = ['topic', 'partitions', 'attempts', 'backoffMs', 'backoffMsMax', 'lockMs', 'order', 'deadLetters']
+  const { topic, ...settings } = objectIn(body, 'the body', known)
+  const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
+  return done.error === 'NONE' ? ok({}) : refusedReply(done)
+}
+
+async function info({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const done = await countQueue(gateway, name, textIn(objectIn(body, 'the body', ['topic']).topic, 'topic'))
+  return done.error === 'NONE' ? ok(done.counts) : refusedReply(done)
+}
+
+async function retry({ gateway, name, body }: WriteCall): Promise<Reply> {
+  objectIn(body, 'the body', [])
+  const done = await gateway.queues.retry(name)
+  return done.error === 'NONE' ? ok({ retried: done.retried, skipped: done.skipped }) : refusedReply(done)
+}

@@ -1,0 +1,52 @@
+/** A route that changes something: a POST with a JSON body, which has passed the guard and is authenticated. */
+import type { Door, Refused, SharedQuota } from '../../../broker/gateway/gateway.ts'
+import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
+import { type Problem, type ProblemCode, problem, problemStatus } from '../problem.ts'
+
+export interface WriteRoute {
+  /** The quotas that the client waits for before the route runs. */
+  readonly quotas: readonly SharedQuota[]
+  /** May throw `HttpProblem`. */
+  run(call: WriteCall): Promise<Reply>
+}
+
+export interface WriteCall {
+  /** The broker under the client's ACLs. */
+  readonly gateway: Door
+  /** The topic or group in the path. */
+  readonly name: string
+  readonly body: unknown
+  readonly bodyBytes: number
+  /** How many bytes of records the response may have. */
+  readonly responseBytesMax: number
+  /** Aborts when the client has gone or the node stops. */
+  readonly signal: () => AbortSignal
+}
+
+export interface Reply {
+  readonly status: number
+  readonly body: object
+  /** Called if the response could not be sent. */
+  readonly onUnsent?: () => void
+}
+
+const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string]>> = {
+  invalid: ['BAD_REQUEST', 'see docs/queues.md'],
+  denied: ['NOT_ALLOWED', 'docs/queues.md lists the ACLs that it needs'],
+  unknownTopic: ['UNKNOWN_TOPIC', '/api/v1/topics lists the topics'],
+  tooLarge: ['RECORD_TOO_LARGE', 'send a smaller record, or raise max.message.bytes of the topic'],
+  lockLost: ['LOCK_LOST', 'the record may be delivered again'],
+  unavailable: ['UNAVAILABLE', 'try again, at any node'],
+  failed: ['FAILED', "see the broker's log"],
+}
+
+export function problemOf({ error, message }: Refused): Problem {
+  const [code, hint] = problems[kindOfRefusal(error)]
+  return problem(code, message, hint)
+}
+
+/** `more` has the outcome of each record, where some have succeeded. */
+export function refusedReply(refused: Refused, more: object = {}): Reply {
+  const refusal = problemOf(refused)
+  return { status: problemStatus[refusal.code], body: { ...refusal, ...more } }
+}

@@ -1,0 +1,181 @@
+/**
+ * Serves the routes that change something. These are clients like those of the Kafka port: they share its limits for connections and
+ * memory, and only their quotas slow them.
+ *
+ *     guard (server.ts) → authenticate → count the connection → wait for quotas → read the body → run the route → respond
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Broker } from '../../../broker/broker.ts'
+import { within } from '../../../engine/api/deadline.ts'
+import { type Clock, sleep } from '../../../io/clock.ts'
+import { plainHost } from '../../../platform/sockets/address.ts'
+import type { Caller } from '../../auth/caller.ts'
+import { CallerGateways } from '../../auth/caller-gateways.ts'
+import type { SharedLimits } from '../../net/listener.ts'
+import { Waits } from '../../net/waits.ts'
+import { answer, refuse } from '../answer.ts'
+import type { Callers } from '../callers.ts'
+import { HttpProblem, problem } from '../problem.ts'
+import type { Writes } from '../server.ts'
+import { Body } from './body.ts'
+import { queueRoutes } from './queue-routes.ts'
+import type { Reply, WriteRoute } from './route.ts'
+
+export interface WriteServiceParts {
+  /** Asked for with each request: an embedded broker may be replaced. */
+  readonly broker: () => Broker
+  /** Runs work when the broker is not being replaced. */
+  readonly pass: <T>(work: () => Promise<T>) => Promise<T>
+  readonly callers: Callers
+  readonly limits: SharedLimits
+  /** From now on the HTTP port's own limit of connections does not apply to this one. */
+  readonly onAdmitted: (socket: Socket) => void
+  readonly clock: Clock
+  readonly onFault: (error: unknown, path: string) => void
+}
+
+const quotaWaitMsMax = 5_000
+const responseBytesMax = 1 << 20
+const pathPattern = /^(\/api\/v1\/\w+)\/([^/]+)(\/\w+)$/
+
+export const isWritePath = (path: string): boolean => routeAt(path) !== null
+
+function routeAt(path: string): { route: WriteRoute; pattern: string; name: string } | null {
+  const match = pathPattern.exec(path)
+  const pattern = `${match?.[1]}/:name${match?.[3]}`
+  const route = queueRoutes[pattern]
+  return route === undefined ? null : { route, pattern, name: match?.[2] as string }
+}
+
+export class WriteService implements Writes {
+  readonly #parts: WriteServiceParts
+  readonly #gateways = new CallerGateways()
+  readonly #admitted = new WeakSet<Socket>()
+  readonly #inFlight = new Set<Promise<void>>()
+  readonly #waits = new Waits()
+
+  constructor(parts: WriteServiceParts) {
+    this.#parts = parts
+  }
+
+  serve(request: IncomingMessage, response: ServerResponse, path: string): void {
+    const { route, pattern, name } = routeAt(path) as NonNullable<ReturnType<typeof routeAt>>
+    // A connection is silent while its request waits. Only one that does not take its response has stalled.
+    response.on('timeout', () => response.headersSent && request.socket.destroy())
+    const serving = this.#serve(request, response, route, name)
+      .catch(error => {
+        if (!(error instanceof HttpProblem)) this.#parts.onFault(error, pattern)
+        if (!response.headersSent) refuse(request, response, error instanceof HttpProblem ? error.problem : failed)
+      })
+      .then(() => void this.#inFlight.delete(serving))
+    this.#inFlight.add(serving)
+  }
+
+  /** Ends the waits for records. */
+  stop(): void {
+    this.#waits.stop()
+  }
+
+  /** Gives the requests in flight `graceMs` to finish. */
+  async close(graceMs: number): Promise<void> {
+    this.stop()
+    await within(this.#parts.clock, graceMs, Promise.all(this.#inFlight))
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse, route: WriteRoute, encoded: string): Promise<void> {
+    const { callers, limits, pass, broker } = this.#parts
+    const caller = await callers.of(request)
+    const name = decodedName(encoded)
+    if (request.socket.destroyed) return
+    this.#admit(request.socket)
+    const owedMs = this.#owedMs(caller, route)
+    if (owedMs > 0) await sleep(this.#parts.clock, owedMs)
+    if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
+    const body = new Body(request, limits.requests)
+    const ends: (() => void)[] = []
+    try {
+      if (!(await body.read())) return
+      const reply = await pass(() => {
+        const gateway = this.#gateways.of(broker(), caller)
+        return gateway.timed(() =>
+          route.run({
+            gateway,
+            name,
+            body: body.parse(),
+            bodyBytes: body.bytes,
+            responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
+            signal: () => this.#signalOf(request.socket, ends),
+          }),
+        )
+      })
+      this.#respond(request, response, reply)
+    } finally {
+      body.release()
+      for (const end of ends) end()
+    }
+  }
+
+  #admit(socket: Socket): void {
+    if (this.#admitted.has(socket)) return
+    const { limits, onAdmitted } = this.#parts
+    const address = plainHost(socket.remoteAddress ?? '')
+    const why = limits.enter(address)
+    if (why !== null) throw new HttpProblem('BUSY', why, 'close other connections, or try again in a moment')
+    this.#admitted.add(socket)
+    socket.once('close', () => limits.leave(address))
+    onAdmitted(socket)
+  }
+
+  #owedMs(caller: Caller, { quotas }: WriteRoute): number {
+    const owedMs = this.#gateways.of(this.#parts.broker(), caller).owedMs(quotas)
+    if (owedMs <= quotaWaitMsMax) return owedMs
+    const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
+    throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
+  }
+
+  /** Adds to `ends` what is to be done when the request is over. */
+  #signalOf(socket: Socket, ends: (() => void)[]): AbortSignal {
+    const wait = this.#waits.begin()
+    const abort = () => wait.abort()
+    if (!socket.writable) abort()
+    socket.on('close', abort)
+    ends.push(() => {
+      this.#waits.end(wait)
+      socket.off('close', abort)
+    })
+    return wait.signal
+  }
+
+  #respond(request: IncomingMessage, response: ServerResponse, { status, body, onUnsent }: Reply): void {
+    const { socket } = request
+    const { responses } = this.#parts.limits
+    if (!socket.writable) {
+      onUnsent?.()
+      return
+    }
+    const bytes = answer(request, response, status, body)
+    responses.charge(bytes)
+    // A response that waits behind another gets no event of its own when the connection closes.
+    const settle = (isSent: boolean) => {
+      response.off('finish', onSent)
+      socket.off('close', onClosed)
+      responses.release(bytes)
+      if (!isSent) onUnsent?.()
+    }
+    const onSent = () => settle(true)
+    const onClosed = () => settle(false)
+    response.on('finish', onSent)
+    socket.on('close', onClosed)
+  }
+}
+
+function decodedName(encoded: string): string {
+  try {
+    return decodeURIComponent(encoded)
+  } catch {
+    throw new HttpProblem('BAD_REQUEST', 'the name in the path is not percent-encoded UTF-8', 'see docs/http.md')
+  }
+}
+
+const failed = problem('FAILED', 'the request failed on the broker', "see the broker's log")
