@@ -47,6 +47,8 @@ import { alterConfigs } from './handlers/alter-configs.ts'
 import { alterPartitionReassignments } from './handlers/alter-partition-reassignments.ts'
 import { apiVersions, unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { alterClientQuotas, describeClientQuotas } from './handlers/client-quotas.ts'
+import { consumerGroupDescribe } from './handlers/consumer-group-describe.ts'
+import { consumerGroupHeartbeat } from './handlers/consumer-group-heartbeat.ts'
 import { createPartitions } from './handlers/create-partitions.ts'
 import { createTopics } from './handlers/create-topics.ts'
 import {
@@ -147,6 +149,8 @@ export const handlers: readonly Handler[] = [
   listGroups,
   deleteGroups,
   offsetDelete,
+  consumerGroupHeartbeat,
+  consumerGroupDescribe,
   describeConfigs,
   alterConfigs,
   incrementalAlterConfigs,

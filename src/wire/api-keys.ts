@@ -16,6 +16,8 @@ import {
   alterUserScramCredentialsResponse,
 } from './messages/alter-user-scram-credentials.ts'
 import { apiVersionsRequest, apiVersionsResponse } from './messages/api-versions.ts'
+import { consumerGroupDescribeRequest, consumerGroupDescribeResponse } from './messages/consumer-group-describe.ts'
+import { consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse } from './messages/consumer-group-heartbeat.ts'
 import { createAclsRequest, createAclsResponse } from './messages/create-acls.ts'
 import { createDelegationTokenRequest, createDelegationTokenResponse } from './messages/create-delegation-token.ts'
 import { createPartitionsRequest, createPartitionsResponse } from './messages/create-partitions.ts'
@@ -186,6 +188,8 @@ export const apis = {
     listPartitionReassignmentsResponse,
   ),
   offsetDelete: api('OffsetDelete', offsetDeleteRequest, offsetDeleteResponse),
+  consumerGroupHeartbeat: api('ConsumerGroupHeartbeat', consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse),
+  consumerGroupDescribe: api('ConsumerGroupDescribe', consumerGroupDescribeRequest, consumerGroupDescribeResponse),
   describeQuorum: api('DescribeQuorum', describeQuorumRequest, describeQuorumResponse),
   describeCluster: api('DescribeCluster', describeClusterRequest, describeClusterResponse),
   describeProducers: api('DescribeProducers', describeProducersRequest, describeProducersResponse),

@@ -330,6 +330,8 @@ const compared: readonly string[] = [
   'UnregisterBroker c76ddf99306e80fa d4511551f7f20081',
   'DescribeTransactions 1a9ce378c408253d ccced735a76795e2',
   'ListTransactions b688aa6413ca1af1 fa0d8d9a8245a413',
+  'ConsumerGroupHeartbeat cb3c2308082b4d20 3c5605b9e5b9d328',
+  'ConsumerGroupDescribe 6338834cd2f12cec bfd832b97402ec20',
   'ListConfigResources 4cb5459e45f2ec50 ede32d53818177ee',
   'DescribeTopicPartitions eb45a025ef495dbf 41c44535c2400eef',
 ]

@@ -57,8 +57,8 @@ it('a request that is not served is logged once, with the client id, what is ser
     await once(socket, 'close')
   }
   for (let i = 0; i < 3; i++) await ask(1, 3, 'Telegraf')
-  await ask(68, 1, 'orders')
-  await broker.logs(/client 'orders' sent ConsumerGroupHeartbeat.*set group\.protocol=classic/)
+  await ask(83, 0, 'orders')
+  await broker.logs(/there is no API 83 here, which client 'orders' asked for; see docs\/clients\.md/)
   const lines = broker.stderr.split('\n').filter(line => line.includes("client 'Telegraf'"))
   assert.equal(lines.length, 1)
   assert.match(lines[0] ?? '', /sent Fetch v3, and this broker serves v4 to v18; .*kafka_version/)

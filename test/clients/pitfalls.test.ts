@@ -26,7 +26,7 @@ const withoutTest: Readonly<Record<number, string>> = {
   40: 'src/log/compaction/round-work.test.ts: a tombstone goes when its time is over',
   42: 'test/clients/compaction.test.ts: kafkajs goes over gaps',
   48: 'there are no quotas: ThrottleTimeMs is always 0',
-  49: 'the new consumer groups (KIP-848) are not served',
+  49: 'src/broker/handlers/consumer-group-heartbeat.test.ts: patterns are RE2; an empty group changes its kind',
 }
 
 const now = Date.now()

@@ -53,6 +53,8 @@ const RANGES: Readonly<Record<string, string>> = {
   'DescribeProducers(61)': '0',
   'UnregisterBroker(64)': '0',
   'ListTransactions(66)': '0 to 2',
+  'ConsumerGroupHeartbeat(68)': '0 to 1',
+  'ConsumerGroupDescribe(69)': '0 to 1',
   'ListConfigResources(74)': '0 to 1',
   'DescribeTopicPartitions(75)': '0',
 }

@@ -67,6 +67,10 @@ test('who may do nothing is told so by every API with a rule', async () => {
     describeGroups: async () => errorIn((await ask(apis.describeGroups, 6, { groups: ['g'] })).groups[0]),
     deleteGroups: async () => errorIn((await ask(apis.deleteGroups, 2, { groupsNames: ['g'] })).results[0]),
     offsetDelete: async () => errorIn(await ask(apis.offsetDelete, 0, { groupId: 'g', topics: [] })),
+    consumerGroupHeartbeat: async () =>
+      errorIn(await ask(apis.consumerGroupHeartbeat, 1, { ...member, memberEpoch: 1 })),
+    consumerGroupDescribe: async () =>
+      errorIn((await ask(apis.consumerGroupDescribe, 1, { groupIds: ['g'] })).groups[0]),
     describeConfigs: async () => {
       const resources = [{ resourceType: 2, resourceName: 'secret', configurationKeys: null }]
       return errorIn((await ask(apis.describeConfigs, 4, { resources })).results[0])

@@ -84,6 +84,8 @@ export const accessRules = {
   incrementalAlterConfigs: topicRule('ALTER_CONFIGS'),
   listPartitionReassignments: clusterRule('DESCRIBE'),
   offsetDelete: groupRule('DELETE'),
+  consumerGroupHeartbeat: groupRule('READ'),
+  consumerGroupDescribe: groupRule('DESCRIBE'),
   describeQuorum: clusterRule('DESCRIBE'),
   describeCluster: { open: 'Metadata tells every client the same' },
   describeProducers: topicRule('READ'),
@@ -118,7 +120,7 @@ export const accessRules = {
 export const topicRules = {
   /** OffsetCommit and OffsetDelete. */
   read: topicRule('READ'),
-  /** OffsetFetch. */
+  /** OffsetFetch, and the topics that a group's members subscribe to. */
   describe: topicRule('DESCRIBE'),
   /** AddPartitionsToTxn. */
   write: topicRule('WRITE'),

@@ -123,6 +123,6 @@ export class LocalRouting implements Routing {
   }
 
   async describe(groupId: string): Promise<GroupSummary> {
-    return this.#parts.groups.describe(groupId)
+    return this.#parts.groups.view(groupId)
   }
 }

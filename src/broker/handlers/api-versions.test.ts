@@ -67,6 +67,8 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [64, [0, 0]],
   [65, [0, 0]],
   [66, [0, 2]],
+  [68, [0, 1]],
+  [69, [0, 1]],
   [74, [0, 1]],
   [75, [0, 0]],
 ]

@@ -15,7 +15,6 @@ const tooNew = "set the client's Kafka version to 4.3.0 or earlier, or let it ne
 
 /** By API key: the first request of each kind of group that does not exist here. */
 const groupApis: ReadonlyMap<number, readonly [name: string, remedy: string]> = new Map([
-  [68, ['ConsumerGroupHeartbeat', 'set group.protocol=classic']],
   [76, ['ShareGroupHeartbeat', 'use a consumer group instead of a share group']],
   [88, ['StreamsGroupHeartbeat', 'set group.protocol=classic']],
 ])
@@ -28,7 +27,7 @@ export function unservedApi(frame: Rope): UnservedRequest {
       `there is no API ${apiKey} here, which ${clientOf(frame)} asked for; see docs/clients.md`,
     )
   const [name, remedy] = known
-  return new UnservedRequest(`${clientOf(frame)} sent ${name}, and this broker serves only classic groups; ${remedy}`)
+  return new UnservedRequest(`${clientOf(frame)} sent ${name}, which this broker does not serve; ${remedy}`)
 }
 
 export function unservedVersion(frame: Rope, { name, versions: [min, max] }: Api): UnservedRequest {

@@ -169,7 +169,7 @@ export class GroupCoordinator implements AsyncDisposable {
     if (this.#isCrowded(part, groupId) || this.#memberBytes() + bytes > this.#bounds.memberBytesMax) {
       return refusedJoin(memberId, 'COORDINATOR_NOT_AVAILABLE')
     }
-    const uuid = this.#uuid()
+    const uuid = this.newMemberId()
     const answer = this.#ask(part, groupId, number => ({
       do: 'join',
       request: number,
@@ -234,6 +234,26 @@ export class GroupCoordinator implements AsyncDisposable {
     const group = this.#look(part, groupId)
     if (group.membership?.type === kind.type) return read(group.membership as M)
     return refusal('GROUP_ID_NOT_FOUND', whyNotOfKind(group, kind.type))
+  }
+
+  /** Takes every member out of a group of any kind, as if it had left. */
+  async dismissMembers(groupId: string): Promise<void> {
+    const part = this.#home.current(await this.#part(groupId, false))
+    if (part === null || typeof part === 'string') return
+    const { membership, members } = part.look(groupId)
+    const leaving = Array.from(members.values(), ({ memberId, instanceId }) => ({ memberId, instanceId, reason: null }))
+    if (leaving.length > 0) await this.leave({ groupId, members: leaving })
+    if (!membership?.hasMembers) return
+    await this.#ask(part, groupId, request => ({
+      do: 'ask',
+      request,
+      type: membership.type,
+      create: null,
+      run(current, step) {
+        current.dismissMembers?.(step)
+        step.respond(request, null)
+      },
+    }))
   }
 
   /** Answered when the offsets are durable. */
@@ -481,7 +501,8 @@ export class GroupCoordinator implements AsyncDisposable {
     return newGroup(groupId, this.#settings, this.#parts.clock.nowMs())
   }
 
-  #uuid(): string {
+  /** A random UUID. */
+  newMemberId(): string {
     const bytes = this.#parts.random.bytes(16)
     bytes.writeUInt8(((bytes[6] ?? 0) & 0x0f) | 0x40, 6)
     bytes.writeUInt8(((bytes[8] ?? 0) & 0x3f) | 0x80, 8)

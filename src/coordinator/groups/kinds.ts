@@ -1,5 +1,6 @@
 /** The kinds of group besides the classic one, and which of them a record of `__consumer_offsets` belongs to. */
 import type { UnknownRecord } from '../state/state-record.ts'
+import { consumerKind } from './consumer/kind.ts'
 import type { GroupRecord } from './model/group-record.ts'
 import type { GroupKind } from './model/membership.ts'
 import { decodeGroupRecord, decodeKindRecord } from './model/offsets-format.ts'
@@ -7,6 +8,7 @@ import { shareKind } from './share/share-group.ts'
 
 const groupKinds: readonly GroupKind[] = [
   // One line for each kind.
+  consumerKind,
   shareKind,
 ]
 

@@ -70,6 +70,8 @@ export interface Membership extends OffsetRules {
   nextDeadlineMs(): number | null
   time(step: Step): void
   topicDeleted?(step: Step, topic: string, topicId: TopicId): void
+  /** Removes every member, as if it had left. */
+  dismissMembers?(step: Step): void
   /** Responds to every request that waits. No `done` of a write is called afterwards. */
   close(step: Step, error: KafkaErrorName): void
 

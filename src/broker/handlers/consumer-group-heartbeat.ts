@@ -1,0 +1,70 @@
+/**
+ * ConsumerGroupHeartbeat: the one request of a member of a consumer group (KIP-848). It needs READ on the group, and DESCRIBE on the
+ * topics that it names. In version 0 the coordinator chooses the id of a new member.
+ */
+import { consumerKind } from '../../coordinator/groups/consumer/kind.ts'
+import type { ConsumerGroup } from '../../coordinator/groups/consumer/protocol.ts'
+import { heartbeat, heartbeatRefusal } from '../../coordinator/groups/consumer/requests.ts'
+import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
+import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
+import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import { groupConfigOf, groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from '../../wire/messages/consumer-group-heartbeat.ts'
+import { accessRules, topicRules } from '../access/api-permissions.ts'
+import type { RequestContext } from '../request/context.ts'
+import { handler } from '../request/handler.ts'
+
+const repeatedBytesMax = 4096
+
+export const consumerGroupHeartbeat = handler({
+  api: apis.consumerGroupHeartbeat,
+
+  async handle(request: ConsumerGroupHeartbeatRequest, context): Promise<ConsumerGroupHeartbeatResponse> {
+    const needsId = context.version === 0 && request.memberEpoch === joinEpoch && request.memberId === ''
+    const memberId = needsId ? context.parts.groups.newMemberId() : request.memberId
+    const response = await respond({ ...request, memberId }, context)
+    return isRefused(response) ? refused(response) : response
+  },
+
+  failed: (_request, error): ConsumerGroupHeartbeatResponse => refused(refusal(error)),
+})
+
+async function respond(
+  request: ConsumerGroupHeartbeatRequest,
+  { principal, parts, clientId, connection }: RequestContext,
+): Promise<ConsumerGroupHeartbeatResponse | Refused> {
+  const { groupId, memberEpoch, subscribedTopicNames } = request
+  const rule = accessRules.consumerGroupHeartbeat
+  if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
+  const mayDescribe = (topic: string) => parts.access.check(principal, topicRules.describe, topic)
+  if (subscribedTopicNames?.every(mayDescribe) === false) return refusal(topicRules.describe.refusal)
+  const invalid = heartbeatRefusal(request, groupConfigOf(parts, groupId).consumer)
+  if (invalid !== null) return invalid
+  if (isInternalGroup(groupId)) return refusal('INVALID_REQUEST', `The group ${groupId} belongs to the broker.`)
+
+  const joins = memberEpoch === joinEpoch
+  const groupConfigs = groupConfigsOf(parts.storage)
+  // A join that is refused anyway must not raise the feature level, which rules out a downgrade.
+  if (joins && !groupConfigs.hasLevel && (await parts.groups.describe(groupId)).members.length === 0) {
+    const withoutLevel = await groupConfigs.requireLevel()
+    if (withoutLevel !== null) return withoutLevel
+  }
+  const bytes = (subscribedTopicNames ?? []).reduce((sum, { length }) => sum + length, request.memberId.length)
+  const sender = { clientId: clientId ?? '', clientHost: connection.clientHost, principal, mayDescribe }
+  return parts.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
+    groupId,
+    creates: joins && groupConfigs.hasLevel,
+    // Some clients send their subscription with every heartbeat. They stay members when memory is short.
+    bytes: joins || bytes > repeatedBytesMax ? bytes : 0,
+    run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
+  })
+}
+
+function refused({ error, message }: Refused): ConsumerGroupHeartbeatResponse {
+  return { errorCode: kafkaErrors[error], errorMessage: message }
+}

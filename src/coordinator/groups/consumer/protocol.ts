@@ -1,0 +1,143 @@
+/** What makes a group by heartbeats a consumer group (KIP-848): it assigns the partitions of topics, each to one member at a time. */
+import type { TopicId } from '../../../base/ids.ts'
+import type { ConsumerAssignorName, ConsumerGroupConfig } from '../../../config/group-configs.ts'
+import type { Moment } from '../../../engine/api/deadline.ts'
+import type { Assignor } from '../assignors/assignor.ts'
+import { rangeAssignor } from '../assignors/range.ts'
+import { uniformAssignor } from '../assignors/uniform.ts'
+import type { Assignment, HeldAssignment } from '../heartbeat/assignment.ts'
+import { HeartbeatGroup } from '../heartbeat/group.ts'
+import type { CoreRecord, GroupView, Protocol } from '../heartbeat/protocol.ts'
+import { encodeConsumerAssignment } from '../model/assignment.ts'
+import type { KindRecord } from '../model/group-record.ts'
+import type { OffsetToCommit } from '../model/requests.ts'
+import { type ConsumerDetails, isSameList } from './member.ts'
+import { decodeConsumerRecord, encodeConsumerRecord, topicPartitionsOf } from './records.ts'
+import { Subscriptions, type Topics } from './subscriptions.ts'
+
+export type ConsumerGroup = HeartbeatGroup<ConsumerDetails, ConsumerProtocol>
+
+export interface ConsumerParts {
+  readonly topics: Topics
+  readonly config: () => ConsumerGroupConfig
+}
+
+export function newConsumerGroup(groupId: string, parts: ConsumerParts): ConsumerGroup {
+  const group: ConsumerGroup = new HeartbeatGroup(
+    groupId,
+    new ConsumerProtocol(groupId, parts, record => group.store(record)),
+  )
+  return group
+}
+
+const assignors: Readonly<Record<ConsumerAssignorName, Assignor>> = { uniform: uniformAssignor, range: rangeAssignor }
+
+/** A larger match is not stored, since the log may refuse it. It costs the group a rebalance after a load. */
+const patternRecordBytesMax = 512 * 1024
+
+export class ConsumerProtocol implements Protocol<ConsumerDetails> {
+  readonly type = 'consumer'
+  readonly subscriptions: Subscriptions
+  readonly isFree: Protocol<ConsumerDetails>['isFree'] = (_member, key, index, holders) =>
+    holders(key, index).length === 0
+  readonly #groupId: string
+  readonly #parts: ConsumerParts
+  readonly #store: (record: KindRecord) => void
+
+  constructor(groupId: string, parts: ConsumerParts, store: (record: KindRecord) => void) {
+    this.#groupId = groupId
+    this.#parts = parts
+    this.#store = store
+    this.subscriptions = new Subscriptions(parts.topics)
+  }
+
+  settings(): ConsumerGroupConfig {
+    return this.#parts.config()
+  }
+
+  needsAssignment(former: ConsumerDetails, next: ConsumerDetails): boolean {
+    if (former.pattern !== next.pattern || former.assignor !== next.assignor) return true
+    // Another principal may have other rights. After a load there is none, and `Subscriptions.refresh` finds any difference.
+    if (former.principal !== null && former.principal !== next.principal) return true
+    return !isSameList(former.topicNames, next.topicNames)
+  }
+
+  onMember(former: ConsumerDetails | null, next: ConsumerDetails | null): void {
+    if (next !== null) this.subscriptions.count(next, 1)
+    if (former !== null) this.subscriptions.count(former, -1)
+  }
+
+  inputHash(): number {
+    return this.subscriptions.hash()
+  }
+
+  /** The assignor that most members ask for; of equal ones, and where none is asked for, the broker's first. */
+  assignorOf({ members }: GroupView<ConsumerDetails>): ConsumerAssignorName {
+    const votes = Map.groupBy(members.values(), ({ details }) => details.assignor)
+    const votesFor = (name: string) => votes.get(name)?.length ?? 0
+    return this.settings().assignors.reduce((best, name) => (votesFor(name) > votesFor(best) ? name : best))
+  }
+
+  assign(group: GroupView<ConsumerDetails>, { nowMs }: Moment) {
+    const existing = this.subscriptions.existing()
+    const ids = new Map(existing.map(({ name, id }) => [name, id]))
+    const members = Array.from(group.members.values(), ({ memberId, instanceId, details, target }) => ({
+      memberId,
+      instanceId,
+      topics: [...this.subscriptions.namesOf(details)].flatMap(name => ids.get(name) ?? []),
+      previous: target,
+    }))
+    for (const [pattern, topics] of this.subscriptions.takeChanges()) this.#storePattern(pattern, topics, nowMs)
+    const assignor = this.assignorOf(group)
+    const partitionCounts = new Map(existing.map(({ id, partitions }) => [id, partitions.length]))
+    return { assignor, targets: assignors[assignor](members, partitionCounts) }
+  }
+
+  wanted(details: ConsumerDetails, target: Assignment): Assignment {
+    const names = this.subscriptions.namesOf(details)
+    return new Map([...target].filter(([id]) => names.has(this.#parts.topics.topicById(id as TopicId)?.name ?? '')))
+  }
+
+  encode(record: CoreRecord<ConsumerDetails>): KindRecord {
+    return encodeConsumerRecord(this.#groupId, record)
+  }
+
+  decode(stored: KindRecord & { readonly value: Buffer }): CoreRecord<ConsumerDetails> | null {
+    const record = decodeConsumerRecord(stored)
+    if (record.of !== 'pattern') return record
+    this.subscriptions.stored.set(record.pattern, new Set(record.value?.topics))
+    return null
+  }
+
+  keyOfOffset({ topicId }: OffsetToCommit): string {
+    return topicId
+  }
+
+  isSubscribed(topic: string): boolean {
+    return this.subscriptions.has(topic)
+  }
+
+  /** Without the topics that are gone. */
+  named(assignment: Assignment | HeldAssignment) {
+    return topicPartitionsOf(assignment).flatMap(({ topicId, partitions }) => {
+      const topicName = this.#parts.topics.topicById(topicId)?.name
+      return topicName === undefined ? [] : { topicId, topicName, partitions }
+    })
+  }
+
+  view(group: GroupView<ConsumerDetails>) {
+    const members = Array.from(group.members.values(), ({ memberId, instanceId, details, current }) => {
+      const topics = this.named(current.assigned).map(({ topicName, partitions }) => ({ topic: topicName, partitions }))
+      const { clientId, clientHost } = details
+      const assignment = encodeConsumerAssignment(topics)
+      return { memberId, instanceId, clientId, clientHost, metadata: Buffer.alloc(0), assignment }
+    })
+    return { protocol: this.assignorOf(group), members }
+  }
+
+  #storePattern(pattern: string, topics: ReadonlySet<string> | null, timestampMs: number): void {
+    const value = topics && { topics: [...topics], timestampMs }
+    const record = encodeConsumerRecord(this.#groupId, { of: 'pattern', pattern, value })
+    this.#store((record.value?.length ?? 0) > patternRecordBytesMax ? { ...record, value: null } : record)
+  }
+}

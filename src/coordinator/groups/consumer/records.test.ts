@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict'
+import { existsSync, readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import type { StructNode } from '../../../wire/messages/schema.ts'
+import { type ConsumerRecord, consumerTables, decodeConsumerRecord, encodeConsumerRecord } from './records.ts'
+
+const topicId = '0123456789abcdef0123456789abcdef'
+const held = (partition: number, epoch: number) => new Map([[topicId, new Map([[partition, epoch]])]])
+const details = {
+  ...{ clientId: 'c', clientHost: '/h', rebalanceTimeoutMs: 9, rackId: 'r', topicNames: ['t'], pattern: 'a.*' },
+  ...{ principal: null, assignor: 'range' },
+  classic: { sessionTimeoutMs: 8, protocols: [{ name: 'range', metadata: Buffer.from('x') }] },
+}
+const current = { epoch: 5, previousEpoch: 4, state: 'unrevoked', assigned: held(1, 2), revoking: held(3, 4) } as const
+const records: readonly ConsumerRecord[] = [
+  { of: 'epoch', value: { epoch: 5, inputHash: 2 ** 47 } },
+  { of: 'targetEpoch', value: { epoch: 4, timestampMs: 77 } },
+  { of: 'member', memberId: 'm', value: { instanceId: 'i', details } },
+  { of: 'target', memberId: 'm', value: new Map([[topicId, new Set([1, 2])]]) },
+  { of: 'current', memberId: 'm', value: current },
+  { of: 'pattern', pattern: 'a.*', value: { topics: ['ab'], timestampMs: 77 } },
+]
+
+test('every record of a consumer group is read as it was written', () => {
+  for (const record of records) {
+    const encoded = encodeConsumerRecord('g', record)
+    assert.deepEqual(decodeConsumerRecord({ ...encoded, value: encoded.value! }), record)
+  }
+})
+
+interface KafkaField {
+  readonly name: string
+  readonly type: string
+  readonly tag?: number
+  readonly nullableVersions?: string
+  readonly fields?: readonly KafkaField[]
+}
+
+const reference = new URL('../../../../../shared/reference/kafka-messages/group-coordinator/', import.meta.url)
+const skip = existsSync(reference) ? false : "Kafka's schemas are not at hand (../shared/reference/kafka-messages)"
+
+function ourRows({ fields }: StructNode): unknown[] {
+  return fields.map(({ name, type, tag }) => {
+    const inner = type.kind === 'array' ? type.element : type
+    const content = inner.kind === 'struct' ? ourRows(inner) : inner.kind.replace('Saturating', '')
+    return [
+      name.toLowerCase(),
+      tag,
+      'nullableSince' in type && type.nullableSince === 0,
+      type.kind === 'array',
+      content,
+    ]
+  })
+}
+
+function kafkaRows(fields: readonly KafkaField[], structs: readonly KafkaField[]): unknown[] {
+  return fields.map(({ name, type, tag = null, nullableVersions, fields: own }) => {
+    const inner = type.replace('[]', '')
+    const nested = own ?? structs.find(one => one.name === inner)?.fields
+    return [
+      name.toLowerCase(),
+      tag,
+      nullableVersions !== undefined,
+      inner !== type,
+      nested ? kafkaRows(nested, structs) : inner,
+    ]
+  })
+}
+
+test("the tables are Kafka's schemas", { skip }, () => {
+  for (const table of Object.values(consumerTables).flatMap(({ key, value }) => [key, value])) {
+    const text = readFileSync(new URL(`${table.name}.json`, reference), 'utf8')
+    const { apiKey, flexibleVersions, fields, commonStructs = [] } = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ''))
+    assert.deepEqual([table.apiKey, table.flexibleSince === 0], [apiKey, flexibleVersions === '0+'], table.name)
+    assert.deepEqual(ourRows(table.body), kafkaRows(fields, commonStructs), table.name)
+  }
+})
