@@ -2,7 +2,7 @@
  * The members of a share group (KIP-932). Several of them may have the same partition, so a member gets its target at once and gives
  * nothing up. An assignment only tells a member where to fetch: the locks are kept by the partition leaders.
  */
-import { createHash } from 'node:crypto'
+import { crc32c } from '../../../base/crc32c.ts'
 import type { TopicId } from '../../../base/ids.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import type { ShareGroupDescribeResponse } from '../../../wire/messages/share-group-describe.ts'
@@ -67,8 +67,7 @@ export class ShareProtocol implements Protocol<ShareDetails> {
     const list = this.#topics.topics()
     if (this.#hashed?.list !== list) {
       const text = this.#existing().map(({ id, partitions }) => `${id} ${partitions.length}`)
-      const hash = text.length === 0 ? 0 : createHash('sha256').update(text.join()).digest().readUIntBE(0, 6)
-      this.#hashed = { list, hash }
+      this.#hashed = { list, hash: crc32c(Buffer.from(text.join())) }
     }
     return this.#hashed.hash
   }
