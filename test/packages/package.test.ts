@@ -48,6 +48,7 @@ const programs = {
     await broker.close()`,
   'require.cjs': `const { startBroker } = require('tidelog')
     if (typeof require('tidelog/testing').startCluster !== 'function') throw new Error('no startCluster')
+    if (typeof require('tidelog/queue').connect !== 'function') throw new Error('no connect')
     startBroker().then(async broker => { ${useCodecs}
       await broker.close() })`,
 }
@@ -68,6 +69,7 @@ const examples = [
   ['closed', 'test'],
   ['cluster', 'test'],
   ['exactly-once', 'test'],
+  ['mail', 'test'],
   ['log', 'start'],
 ] as const
 const everyCodec = ['gzip', 'snappy', 'lz4', 'zstd']
@@ -158,6 +160,13 @@ describe('the package', () => {
     await startsAndStops(process.execPath, project)
   })
 
+  it('has a queue client that works as a module and as CommonJS, and loads none of the broker', async t => {
+    const why = await missing(project, tarball)
+    if (why !== null) return t.skip(why)
+    const output = await mustRun({ cwd: withConsumers('queue') }, process.execPath, 'queue.cjs')
+    assert.deepEqual(output.trim().split('\n'), ['queue.js: hello', 'queue.cjs: hello'])
+  })
+
   const noSendFile = process.platform === 'linux' ? skipWithout('cc') : 'needs Linux'
   it('sends records out of their files with what it compiles where it is', { skip: noSendFile }, async t => {
     const why = await missing(project, tarball)
@@ -180,6 +189,12 @@ describe('the package', () => {
       join(cwd, 'use.ts'),
       `import { type EmbeddedBroker, openLog, startBroker } from 'tidelog'
        import { startCluster, type TestCluster } from 'tidelog/testing'
+       import { connect, type Queue } from 'tidelog/queue'
+       const mail: Queue<{ to: string }> = await connect('http://localhost:8080').queue<{ to: string }>('mail')
+       mail.work(job => job.value.to.length)
+       // @ts-expect-error: the value of a job has the type of its queue.
+       await mail.add({ value: 5 })
+       const lines: Queue<string> = await (await startBroker()).queue('lines', { codec: 'string' })
        const cluster: TestCluster = await startCluster({ brokers: 3 })
        const writer: number = await cluster.writerOf('t', 0)
        await cluster.broker(writer).produce('t', { value: 'x' })

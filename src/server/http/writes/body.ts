@@ -86,6 +86,7 @@ export class Body implements BudgetMember {
     this.#isReading = false
     this.#budget.forget(this)
     this.#budget.release(this.#bytes)
+    this.#bytes = 0
   }
 }
 

@@ -19,7 +19,7 @@ export interface WriteCall {
   readonly bodyBytes: number
   /** How many bytes of records the response may have. */
   readonly responseBytesMax: number
-  /** Aborts when the client has gone or the node stops. */
+  /** For a route that waits. Aborts when the client has gone or the node stops. */
   readonly signal: () => AbortSignal
 }
 

@@ -105,7 +105,11 @@ export class WriteService implements Writes {
             body: body.parse(),
             bodyBytes: body.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
-            signal: () => this.#signalOf(request.socket, ends),
+            signal: () => {
+              // A request that waits must not keep memory from producers.
+              body.release()
+              return this.#signalOf(request.socket, ends)
+            },
           }),
         )
       })

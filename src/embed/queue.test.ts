@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { type Connection, connect } from '../client/connection.ts'
+import type { Job } from '../client/job.ts'
+import type { OpenQueue, Queue } from '../client/queue.ts'
+import { pause } from '../platform/real-time.ts'
+import { type EmbeddedBroker, startBroker } from './broker.ts'
+
+const waitMs = 20_000
+
+async function one<T>(queue: Queue<T>): Promise<Job<T>> {
+  const [job] = await queue.take({ waitMs })
+  assert.ok(job !== undefined, 'a job comes')
+  return job
+}
+
+for (const way of ['in the program', 'over HTTP']) {
+  describe(`a queue ${way}`, () => {
+    let broker: EmbeddedBroker
+    let connection: Connection
+    let open: OpenQueue
+
+    before(async () => {
+      broker = await startBroker({ http: true })
+      connection = connect(broker.http as string)
+      open = way === 'over HTTP' ? connection.queue : broker.queue
+    })
+    after(async () => {
+      await connection.close()
+      await broker.close()
+    })
+
+    it('gives each job to one worker, in the order of its key', async () => {
+      await using queue = await open<number>('ordered', { partitions: 3, order: 'key' })
+      await Promise.all(Array.from({ length: 60 }, (_, value) => queue.add({ key: `k${value % 6}`, value })))
+      const seen: number[] = []
+      const all = Promise.withResolvers<void>()
+      const handler = ({ value, attempt }: Job<number>) => {
+        if (value % 7 === 0 && attempt === 1) throw new Error('once more')
+        if (seen.push(value) === 60) all.resolve()
+      }
+      const workers = [4, 4].map(concurrency => queue.work(handler, { concurrency, onError: () => {} }))
+      await all.promise
+      await Promise.all(workers.map(worker => worker.stop()))
+      for (const values of Map.groupBy(seen, value => value % 6).values()) {
+        assert.deepEqual(
+          values,
+          Array.from({ length: 10 }, (_, index) => (values[0] as number) + index * 6),
+        )
+      }
+      const { ready, locked, blocked, dead } = await queue.info()
+      assert.deepEqual([ready, locked, blocked, dead], [0, 0, 0, 0])
+    })
+
+    it('keeps text and bytes as they are', async () => {
+      await using queue = await open('bytes', { codec: 'bytes', group: 'a/b ü' })
+      const [binary, text] = [Buffer.from([0xff, 0, 0xc3]), '\ufeff"\\\n🌊']
+      await queue.add({ key: binary, value: binary, headers: { text, binary, none: null } })
+      await queue.add({ key: text, value: Buffer.from(text) })
+      const [first, second] = await queue.take({ max: 2, waitMs })
+      assert.deepEqual(first?.raw, {
+        key: binary,
+        value: binary,
+        headers: [
+          ['text', Buffer.from(text)],
+          ['binary', binary],
+          ['none', null],
+        ],
+      })
+      assert.deepEqual([second?.key, second?.value, second?.headers], [text, Buffer.from(text), {}])
+    })
+
+    it('holds a delayed job back, and refuses a delay that the topic cannot keep', async () => {
+      await using queue = await open<string>('delayed')
+      await queue.add([
+        { value: 'tomorrow', delayMs: 86_400_000 },
+        { value: 'soon', delayMs: 20 },
+      ])
+      assert.equal((await one(queue)).value, 'soon')
+      assert.deepEqual([await queue.take(), (await queue.info()).delayed], [[], 1])
+      const [tooLate, fine] = [queue.add({ value: 'x' }, { delayMs: 8 * 86_400_000 }), queue.add({ value: 'y' })]
+      await assert.rejects(tooLate, { code: 'REFUSED', message: /retention\.ms of delayed is 604800000/ })
+      assert.deepEqual(await fine, { partition: 0, offset: 2 })
+      await broker.createTopic('plain', { configs: { 'tidelog.share.delay.enable': false } })
+      await using plain = await open('plain')
+      await assert.rejects(plain.add({ value: 1 }, { delayMs: 1 }), /tidelog\.share\.delay\.enable/)
+      await assert.rejects(plain.add({ value: 'x'.repeat(2 << 20) }), { code: 'TOO_LARGE' })
+    })
+
+    it('writes dead letters, and retries them', async () => {
+      await using queue = await open<string>('failing', { attempts: 2, deadLetters: 'dlq.failing' })
+      await queue.add({ value: 'hard' })
+      for (const attempt of [1, 2]) {
+        const job = await one(queue)
+        assert.equal(job.attempt, attempt)
+        await job.release()
+      }
+      await using letters = await open<string>('dlq.failing', { group: 'readers' })
+      assert.equal((await one(letters)).value, 'hard')
+      while ((await queue.info()).deadLettersWaiting > 0) await pause(2)
+      assert.deepEqual(await queue.retryDead(), { retried: 1, skipped: 0 })
+      const again = await one(queue)
+      assert.deepEqual([again.value, again.attempt], ['hard', 1])
+    })
+
+    it('says when a lock is lost', async () => {
+      await using queue = await open('slow', { lockMs: 100 })
+      await queue.add({ value: 1 })
+      const stale = await one(queue)
+      assert.equal((await one(queue)).attempt, 2)
+      await assert.rejects(stale.accept(), { code: 'LOCK_LOST' })
+    })
+
+    it('creates nothing for settings that are refused', async () => {
+      const refused = [
+        [{ attempts: 0 }, /share\.delivery\.count\.limit/],
+        [{ order: 'fifo' }, /tidelog\.share\.order/],
+        [{ deadLetters: 'letters' }, /must start with 'dlq\.'/],
+        [{ backoffMs: '5' }, /backoffMs must be a whole number/],
+      ] as const
+      for (const [options, message] of refused) {
+        await assert.rejects(open('refused', options as never), { code: 'REFUSED', message })
+      }
+      await assert.rejects(broker.read('refused').next(), { code: 'NOT_FOUND' })
+    })
+
+    it('leaves no job locked by a worker that stopped while it waited', async () => {
+      await using queue = await open('idle')
+      for (let round = 0; round < 5; round++) {
+        const worker = queue.work(() => {})
+        await queue.info()
+        await Promise.all([queue.add({ value: round }), pause(round).then(() => worker.stop())])
+        for (const job of await queue.take()) await job.accept()
+        assert.equal((await queue.info()).locked, 0)
+      }
+    })
+
+    it('goes on after a reset, and ends a worker whose topic is deleted', async () => {
+      await using queue = await open('kept')
+      const snapshot = await broker.snapshot()
+      const got = Promise.withResolvers<unknown>()
+      const worker = queue.work(job => got.resolve(job.value), { onError: () => {} })
+      await queue.info()
+      await broker.reset(snapshot)
+      await queue.add({ value: 'after' })
+      assert.equal(await got.promise, 'after')
+      await broker.deleteTopic('kept')
+      await assert.rejects(worker.done, { code: 'NOT_FOUND' })
+    })
+  })
+}
+
+it('a worker ends with its broker', async () => {
+  const broker = await startBroker()
+  const queue = await broker.queue('mail')
+  const worker = queue.work(() => {})
+  await queue.info()
+  await broker.close()
+  await worker.done
+  await assert.rejects(queue.add({ value: 1 }), { code: 'CLOSED' })
+})
+
+it('opening a queue, adding and counting raise no feature level', async () => {
+  await using broker = await startBroker()
+  const { metadata } = broker.engine.node
+  const level = metadata.featureLevel
+  const queue = await broker.queue('mail')
+  await queue.add([{ value: 1 }, { value: 2, delayMs: 5 }])
+  assert.deepEqual([(await queue.info()).ready, metadata.featureLevel], [2, level])
+  await queue.take()
+  assert.ok(metadata.featureLevel > level)
+})

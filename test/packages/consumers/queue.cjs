@@ -1,0 +1,39 @@
+// `tidelog/queue` in both formats: what it loads is small and needs no package, and a job goes through it.
+'use strict'
+
+const assert = require('node:assert/strict')
+const { readFileSync } = require('node:fs')
+const { dirname, join } = require('node:path')
+const { pathToFileURL } = require('node:url')
+
+const dist = join(dirname(require.resolve('tidelog/package.json')), 'dist')
+
+function bytesLoadedBy(entry) {
+  const files = new Set([entry])
+  let bytes = 0
+  for (const file of files) {
+    const code = readFileSync(join(dist, file), 'utf8')
+    bytes += code.length
+    for (const [, name] of code.matchAll(/(?:\bfrom |^import |\brequire\()"([^"]+)"/gm)) {
+      if (name.startsWith('./')) files.add(name.slice(2))
+      else assert.match(name, /^node:/)
+    }
+  }
+  return bytes
+}
+
+async function main() {
+  const broker = await require('tidelog').startBroker({ http: true })
+  for (const entry of ['queue.js', 'queue.cjs']) {
+    assert.ok(bytesLoadedBy(entry) < 100_000, `${entry} loads ${bytesLoadedBy(entry)} bytes`)
+    const { connect } = await import(pathToFileURL(join(dist, entry)))
+    const connection = connect(`http://${broker.http}`)
+    const queue = await connection.queue('mail')
+    await queue.add({ value: 'hello' })
+    console.log(`${entry}: ${await new Promise(resolve => queue.work(job => resolve(job.value)))}`)
+    await connection.close()
+  }
+  await broker.close()
+}
+
+main()
