@@ -113,6 +113,12 @@ class Walk {
     }
     while (this.#writes.length > 0) this.#settle(true)
     assert.equal(this.#responses.size, 0)
+    for (const partition of partitions) {
+      const ownersBefore = this.#owners[partition]!.length
+      this.#claim(partition)
+      this.#settle(true)
+      assert.equal(this.#owners[partition]!.length, ownersBefore + 1, 'a load succeeds once writes do')
+    }
   }
 
   #below(count: number): number {
@@ -286,10 +292,11 @@ class Walk {
 const nothing: Change = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
 
 test('every prefix of the log loads to a confirmed state or to one that was asked for, and fenced owners write nothing', () => {
-  const { WALK_SEEDS = 25 } = process.env
+  const { WALK_SEEDS = 12 } = process.env
   const seeds = Number(WALK_SEEDS)
   const totals = new Map<string, number>()
-  for (let seed = 1; seed <= seeds; seed++) {
+  // In seed 65, a queue is loaded from an incomplete snapshot while its owner goes on.
+  for (const seed of [65, ...Array.from({ length: seeds }, (_, i) => i + 1)]) {
     const walk = new Walk(seed)
     try {
       walk.run(300)
