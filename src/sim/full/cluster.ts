@@ -79,6 +79,7 @@ export class NodesCluster {
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '2',
       'group.min.session.timeout.ms': '1',
+      ...this.plan.wishes.configs,
     })
     const machine = new Machine({
       ...{ nodeId, slowness, tuning, scrub, settings },
@@ -86,6 +87,7 @@ export class NodesCluster {
       prng: this.prng.fork(),
       links: this.links,
       isStateless: this.plan.wishes.isStateless === true,
+      rewritesSoon: this.plan.wishes.rewritesSoon === true,
       bucket: this.bucket,
       configs: { ...configs, hasStore },
       onBroken: (kind, text) => this.broken(kind, text),

@@ -40,6 +40,7 @@ export interface MachineParts {
   readonly slowness: number
   readonly links: Links
   readonly isStateless: boolean
+  readonly rewritesSoon: boolean
   readonly bucket: SimulatedBucket | null
   readonly tuning: NodeTuning
   readonly scrub: ScrubSettings | null
@@ -260,7 +261,10 @@ export class Machine {
       },
       fail,
     }
-    const forBroker = { ...io, configs, onEvent, onFault: fail, onFatal: fail }
+    const bounds = this.#parts.rewritesSoon
+      ? { rewriteBytesMin: tuning.offsetsRewriteBytesMin, rewriteBatchBytes: tuning.offsetsRewriteBatchBytes }
+      : {}
+    const forBroker = { ...io, configs, bounds, onEvent, onFault: fail, onFatal: fail }
     const sizes = { ...settingsOf(tuning, this.acceptsDataLoss), ...(scrub === null ? {} : { scrub }) }
     if (this.isAlone) {
       life.engine = await Engine.open(io, sizes, hooks)

@@ -43,6 +43,10 @@ export interface Wishes {
   readonly roles?: (prng: Prng) => readonly NodeRole[]
   /** In place of what is drawn. */
   readonly tuning?: (prng: Prng) => Partial<NodeTuning>
+  /** Broker configs of all nodes. */
+  readonly configs?: Readonly<Record<string, string>>
+  /** The coordinators rewrite their logs after a few kilobytes, as `tuning` says. */
+  readonly rewritesSoon?: boolean
   /** Left out to draw one. */
   readonly transactionTimeoutMs?: number
 }

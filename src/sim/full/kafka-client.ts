@@ -1,0 +1,145 @@
+/** Sends the requests of simulated clients to whole nodes. It finds leaders and coordinators, and looks for them again after an error. */
+import type { Prng } from '../../base/prng.ts'
+import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import type { Broker } from '../../broker/broker.ts'
+import { copyIn } from '../../node/links.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
+import { frameLengthBytes } from '../../wire/frame.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { inFull } from '../single/world.ts'
+import type { NodesCluster } from './cluster.ts'
+import type { Life } from './machine.ts'
+
+/** How long a client waits for a response. */
+export const answerMs = 4_000
+export const groupKeys = 0
+export const transactionKeys = 1
+
+/** Thrown when a request gets no response. */
+export const noAnswer = new Error('no answer')
+
+/** Null if there was no response. The request may have been carried out. */
+export function orNull<T>(request: Promise<T>): Promise<T | null> {
+  return request.catch(error => {
+    if (error !== noAnswer) throw error
+    return null
+  })
+}
+
+export class KafkaClient {
+  readonly #cluster: NodesCluster
+  readonly #latency: Prng
+  /** Who answered for what, by the kind of key and the key, or by the partition. */
+  readonly #known = new Map<string, number>()
+  #correlation = 0
+
+  constructor(cluster: NodesCluster) {
+    this.#cluster = cluster
+    this.#latency = cluster.prng.fork()
+  }
+
+  noting(topic: string, partition: number, errorCode = -1): KafkaErrorName {
+    const error = kafkaErrorName(errorCode)
+    if (error !== 'NONE') this.#known.delete(`${topic}-${partition}`)
+    return error
+  }
+
+  async coordinator<A extends Api>(
+    keyType: number,
+    key: string,
+    api: A,
+    version: number,
+    body: Draft<A['request']>,
+  ): Promise<Body<A['response']>> {
+    const name = `${keyType} ${key}`
+    const known = this.#known.get(name) ?? (await this.#findCoordinator(keyType, key))
+    this.#known.set(name, known)
+    // The next request looks for it again now and then, as after any error.
+    if (this.#latency.chance(0.2)) this.#known.delete(name)
+    try {
+      return await this.call(known, api, version, body)
+    } catch (error) {
+      this.#known.delete(name)
+      throw error
+    }
+  }
+
+  async #findCoordinator(keyType: number, key: string): Promise<number> {
+    const answer = await this.call(this.anyNode(), apis.findCoordinator, 4, { keyType, coordinatorKeys: [key] })
+    const found = answer.coordinators?.[0]
+    if (found === undefined || found.errorCode !== 0) {
+      this.#cluster.count(`find coordinator: ${kafkaErrorName(found?.errorCode ?? -1)}`)
+      throw noAnswer
+    }
+    return found.nodeId
+  }
+
+  async leader<A extends Api>(topic: string, partition: number, api: A, version: number, body: Draft<A['request']>) {
+    const name = `${topic}-${partition}`
+    const known = this.#known.get(name) ?? (await this.findLeader(topic, partition))
+    this.#known.set(name, known)
+    try {
+      return await this.call(known, api, version, body)
+    } catch (error) {
+      this.#known.delete(name)
+      throw error
+    }
+  }
+
+  async findLeader(topic: string, partition: number): Promise<number> {
+    const request = { topics: [{ name: topic }], allowAutoTopicCreation: false }
+    const answer = await this.call(this.anyNode(), apis.metadata, 9, request)
+    const found = answer.topics[0]?.partitions.find(one => one.partitionIndex === partition)
+    if (found === undefined || found.leaderId < 0) throw noAnswer
+    return found.leaderId
+  }
+
+  anyNode(): number {
+    return this.#latency.pick([...this.#cluster.machines.keys()])
+  }
+
+  call<A extends Api>(node: number, api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>> {
+    return this.visit(node, api.name, async (broker, life) => {
+      const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
+      const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
+      const answer = await broker.handle(frame, life.connection)
+      if (answer === null) return new Promise<never>(() => {})
+      const decoded = decodeResponse(api, version, copyOf(answer)).body
+      answer.release?.()
+      return decoded
+    })
+  }
+
+  /** A request and its response cross a network that loses either now and then; a node that ended does not respond. */
+  visit<T>(node: number, what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T> {
+    const { scheduler, machines } = this.#cluster
+    return new Promise((resolve, reject) => {
+      scheduler.after(answerMs, () => reject(noAnswer))
+      scheduler.after(this.#latencyMs(), () => {
+        const life = machines.get(node)?.life ?? null
+        // The connection is refused.
+        if (life?.isServing !== true || life.broker === null) return reject(noAnswer)
+        request(life.broker, life).then(
+          response => {
+            if (life.isOver || this.#latency.chance(0.002)) return
+            scheduler.after(this.#latencyMs(), () => resolve(response))
+          },
+          error => {
+            // One that stops in order closes the connection.
+            if (life.isServing) this.#cluster.broken('request failed', `${what} at node ${node}: ${inFull(error)}`)
+          },
+        )
+      })
+    })
+  }
+
+  #latencyMs(): number {
+    return 0.1 - Math.log(1 - this.#latency.float()) * 0.4
+  }
+}
+
+function copyOf(answer: Rope): Rope {
+  return ropeOf(Buffer.concat(answer.chunks as Buffer[], answer.length).subarray(frameLengthBytes))
+}
