@@ -66,6 +66,7 @@ import { describeGroups } from './handlers/describe-groups.ts'
 import { describeLogDirs } from './handlers/describe-log-dirs.ts'
 import { describeProducers } from './handlers/describe-producers.ts'
 import { describeQuorum } from './handlers/describe-quorum.ts'
+import { describeShareGroupOffsets } from './handlers/describe-share-group-offsets.ts'
 import { describeTopicPartitions } from './handlers/describe-topic-partitions.ts'
 import { describeTransactions } from './handlers/describe-transactions.ts'
 import { electLeaders } from './handlers/elect-leaders.ts'
@@ -88,8 +89,13 @@ import { offsetDelete } from './handlers/offset-delete.ts'
 import { offsetFetch } from './handlers/offset-fetch.ts'
 import { offsetForLeaderEpoch } from './handlers/offset-for-leader-epoch.ts'
 import { produce } from './handlers/produce.ts'
+import { alterShareGroupOffsets, deleteShareGroupOffsets } from './handlers/reset-share-group-offsets.ts'
 import { saslAuthenticate, saslHandshake } from './handlers/sasl.ts'
 import { alterUserScramCredentials, describeUserScramCredentials } from './handlers/scram-credentials.ts'
+import { shareAcknowledge } from './handlers/share-acknowledge.ts'
+import { shareFetch } from './handlers/share-fetch.ts'
+import { shareGroupDescribe } from './handlers/share-group-describe.ts'
+import { shareGroupHeartbeat } from './handlers/share-group-heartbeat.ts'
 import { syncGroup } from './handlers/sync-group.ts'
 import { txnOffsetCommit } from './handlers/txn-offset-commit.ts'
 import { unregisterBroker } from './handlers/unregister-broker.ts'
@@ -187,6 +193,13 @@ export const handlers: readonly Handler[] = [
   txnOffsetCommit,
   writeTxnMarkers,
   describeTransactions,
+  shareGroupHeartbeat,
+  shareGroupDescribe,
+  describeShareGroupOffsets,
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  shareFetch,
+  shareAcknowledge,
 ]
 
 const served = handlers.map(({ api }) => api).sort((a, b) => a.key - b.key)
@@ -340,6 +353,7 @@ export class Broker implements AsyncDisposable {
       forwarder,
       transactions,
       queues: this.queues.share,
+      shareSessions: this.queues.shareSessions,
       nodeQueues: this.queues,
       verifier,
       transactionalAppends: new TransactionalAppends({ verifier, markers, clock, storage }),

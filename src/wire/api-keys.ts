@@ -78,6 +78,12 @@ import { renewDelegationTokenRequest, renewDelegationTokenResponse } from './mes
 import { saslAuthenticateRequest, saslAuthenticateResponse } from './messages/sasl-authenticate.ts'
 import { saslHandshakeRequest, saslHandshakeResponse } from './messages/sasl-handshake.ts'
 import { isFlexible, type Message } from './messages/schema.ts'
+import {
+  shareAcknowledgeRequest,
+  shareAcknowledgeResponse,
+  shareFetchRequest,
+  shareFetchResponse,
+} from './messages/share-fetch.ts'
 import { shareGroupDescribeRequest, shareGroupDescribeResponse } from './messages/share-group-describe.ts'
 import { shareGroupHeartbeatRequest, shareGroupHeartbeatResponse } from './messages/share-group-heartbeat.ts'
 import {
@@ -131,23 +137,6 @@ export const transactionApis = {
 export const streamsApis = {
   streamsGroupHeartbeat: api('StreamsGroupHeartbeat', streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
   streamsGroupDescribe: api('StreamsGroupDescribe', streamsGroupDescribeRequest, streamsGroupDescribeResponse),
-} as const
-
-/** Those that the coordinator of a share group serves. */
-export const shareGroupApis = {
-  shareGroupHeartbeat: api('ShareGroupHeartbeat', shareGroupHeartbeatRequest, shareGroupHeartbeatResponse),
-  shareGroupDescribe: api('ShareGroupDescribe', shareGroupDescribeRequest, shareGroupDescribeResponse),
-  describeShareGroupOffsets: api(
-    'DescribeShareGroupOffsets',
-    describeShareGroupOffsetsRequest,
-    describeShareGroupOffsetsResponse,
-  ),
-  alterShareGroupOffsets: api('AlterShareGroupOffsets', alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse),
-  deleteShareGroupOffsets: api(
-    'DeleteShareGroupOffsets',
-    deleteShareGroupOffsetsRequest,
-    deleteShareGroupOffsetsResponse,
-  ),
 } as const
 
 export const apis = {
@@ -231,6 +220,21 @@ export const apis = {
   unregisterBroker: api('UnregisterBroker', unregisterBrokerRequest, unregisterBrokerResponse),
   listTransactions: api('ListTransactions', listTransactionsRequest, listTransactionsResponse),
   ...transactionApis,
+  shareGroupHeartbeat: api('ShareGroupHeartbeat', shareGroupHeartbeatRequest, shareGroupHeartbeatResponse),
+  shareGroupDescribe: api('ShareGroupDescribe', shareGroupDescribeRequest, shareGroupDescribeResponse),
+  describeShareGroupOffsets: api(
+    'DescribeShareGroupOffsets',
+    describeShareGroupOffsetsRequest,
+    describeShareGroupOffsetsResponse,
+  ),
+  alterShareGroupOffsets: api('AlterShareGroupOffsets', alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse),
+  deleteShareGroupOffsets: api(
+    'DeleteShareGroupOffsets',
+    deleteShareGroupOffsetsRequest,
+    deleteShareGroupOffsetsResponse,
+  ),
+  shareFetch: api('ShareFetch', shareFetchRequest, shareFetchResponse),
+  shareAcknowledge: api('ShareAcknowledge', shareAcknowledgeRequest, shareAcknowledgeResponse),
   saslHandshake: api('SaslHandshake', saslHandshakeRequest, saslHandshakeResponse),
   saslAuthenticate: api('SaslAuthenticate', saslAuthenticateRequest, saslAuthenticateResponse),
 } as const

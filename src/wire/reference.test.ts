@@ -142,7 +142,8 @@ function typeName(type: TypeNode): string {
 }
 
 function comparableDefault(field: Field): unknown {
-  if (field.default === null) return null
+  // Kafka's default for records is null even where null cannot be sent.
+  if (field.default === null || field.type.kind === 'records') return null
   if (field.type.kind === 'array') return '[]'
   if (field.type.kind === 'bytes') return ''
   return field.type.kind === 'struct' ? 'struct' : field.default
@@ -249,6 +250,8 @@ const saturating: { readonly [message: string]: readonly string[] } = {
   OffsetCommitRequest: ['CommittedOffset', 'RetentionTimeMs'],
   OffsetFetchResponse: ['CommittedOffset'],
   TxnOffsetCommitRequest: ['CommittedOffset'],
+  ShareFetchRequest: ['FirstOffset', 'LastOffset'],
+  ShareAcknowledgeRequest: ['FirstOffset', 'LastOffset'],
 }
 
 function int64(value: number, message: KafkaMessage, field: KafkaField): Buffer {
@@ -334,6 +337,13 @@ const compared: readonly string[] = [
   'ConsumerGroupDescribe 6338834cd2f12cec bfd832b97402ec20',
   'ListConfigResources 4cb5459e45f2ec50 ede32d53818177ee',
   'DescribeTopicPartitions eb45a025ef495dbf 41c44535c2400eef',
+  'ShareGroupHeartbeat 0bfaf6f81d6974ca 6573b4b64075a4f6',
+  'ShareGroupDescribe ccb903938b3f499e f6b74cdf434c0a61',
+  'ShareFetch f28dde3f8f5a1280 abb81a793373bebc',
+  'ShareAcknowledge 6f764f6e86f37755 ac258ec445e15873',
+  'DescribeShareGroupOffsets 6dccbe67093ce386 f82e72969cf3ad8d',
+  'AlterShareGroupOffsets 4d22cde2ce4b6377 0529c5184175d43f',
+  'DeleteShareGroupOffsets 8b818530fc34049c eb3046e2c9a0a275',
 ]
 
 function layoutOf(message: Message): string {

@@ -57,6 +57,13 @@ const RANGES: Readonly<Record<string, string>> = {
   'ConsumerGroupDescribe(69)': '0 to 1',
   'ListConfigResources(74)': '0 to 1',
   'DescribeTopicPartitions(75)': '0',
+  'ShareGroupHeartbeat(76)': '1',
+  'ShareGroupDescribe(77)': '1',
+  'ShareFetch(78)': '1 to 2',
+  'ShareAcknowledge(79)': '1 to 2',
+  'DescribeShareGroupOffsets(90)': '0 to 1',
+  'AlterShareGroupOffsets(91)': '0',
+  'DeleteShareGroupOffsets(92)': '0',
 }
 
 export const cluster: Play = {

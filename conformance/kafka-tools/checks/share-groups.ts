@@ -1,5 +1,5 @@
 /** kafka-share-groups: a group with a member, what is refused while it lives, and resetting and deleting afterwards. */
-import { shareGroupApis } from '../../../src/wire/api-keys.ts'
+import { apis } from '../../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../../src/wire/kafka-errors.ts'
 import { eventually } from '../../../test/support/waiting.ts'
 import { Unsupported } from '../../harness/agent.ts'
@@ -15,7 +15,7 @@ export const shareGroups: Play = {
   name: 'kafka-share-groups',
   limitMs: 120_000,
   async run(tools, { broker, unique }) {
-    const api = shareGroupApis.shareGroupHeartbeat
+    const api = apis.shareGroupHeartbeat
     if (!(await serves(broker, api))) throw new Unsupported('the broker has no share groups')
     const group = unique('share-tool')
     const topic = unique('share-tool-jobs')

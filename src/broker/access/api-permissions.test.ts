@@ -149,6 +149,21 @@ test('who may do nothing is told so by every API with a rule', async () => {
       const { markers } = await ask(apis.writeTxnMarkers, 1, { markers: [marker] })
       return errorIn(markers[0]?.topics[0]?.partitions[0])
     },
+    shareGroupHeartbeat: async () => errorIn(await ask(apis.shareGroupHeartbeat, 1, { ...member, memberEpoch: 1 })),
+    shareGroupDescribe: async () => errorIn((await ask(apis.shareGroupDescribe, 1, { groupIds: ['g'] })).groups[0]),
+    shareFetch: async () => {
+      const limits = { maxWaitMs: 0, minBytes: 0, maxRecords: 1, batchSize: 1 }
+      const session = { ...member, shareSessionEpoch: 0, topics: [], forgottenTopicsData: [] }
+      return errorIn(await ask(apis.shareFetch, 2, { ...session, ...limits }))
+    },
+    shareAcknowledge: async () =>
+      errorIn(await ask(apis.shareAcknowledge, 2, { ...member, shareSessionEpoch: 1, topics: [] })),
+    describeShareGroupOffsets: async () =>
+      errorIn((await ask(apis.describeShareGroupOffsets, 1, { groups: [{ groupId: 'g', topics: null }] })).groups[0]),
+    alterShareGroupOffsets: async () =>
+      errorIn(await ask(apis.alterShareGroupOffsets, 0, { groupId: 'g', topics: [] })),
+    deleteShareGroupOffsets: async () =>
+      errorIn(await ask(apis.deleteShareGroupOffsets, 0, { groupId: 'g', topics: [] })),
     describeTransactions: async () =>
       errorIn((await ask(apis.describeTransactions, 0, { transactionalIds: ['x'] })).transactionStates[0]),
   }

@@ -47,14 +47,6 @@ export const clusterRule = (operation: Operation): AccessRule => ({
 const noSasl: OpenRule = { open: 'who authenticates is nobody yet' }
 const noTokens: OpenRule = { open: 'tokens are refused to everybody' }
 
-export const shareGroupRules = {
-  shareGroupHeartbeat: groupRule('READ'),
-  shareGroupDescribe: groupRule('DESCRIBE'),
-  describeShareGroupOffsets: groupRule('DESCRIBE'),
-  alterShareGroupOffsets: groupRule('READ'),
-  deleteShareGroupOffsets: groupRule('DELETE'),
-} as const
-
 export const accessRules = {
   produce: topicRule('WRITE'),
   fetch: topicRule('READ'),
@@ -114,11 +106,18 @@ export const accessRules = {
   txnOffsetCommit: transactionRule('WRITE'),
   writeTxnMarkers: clusterRule('CLUSTER_ACTION'),
   describeTransactions: transactionRule('DESCRIBE'),
+  shareGroupHeartbeat: groupRule('READ'),
+  shareGroupDescribe: groupRule('DESCRIBE'),
+  describeShareGroupOffsets: groupRule('DESCRIBE'),
+  alterShareGroupOffsets: groupRule('READ'),
+  deleteShareGroupOffsets: groupRule('DELETE'),
+  shareFetch: groupRule('READ'),
+  shareAcknowledge: groupRule('READ'),
 } as const satisfies Record<ApiName, AccessRule | OpenRule>
 
 /** What some APIs ask besides their own rule. */
 export const topicRules = {
-  /** OffsetCommit and OffsetDelete. */
+  /** OffsetCommit, OffsetDelete, ShareFetch and ShareAcknowledge. */
   read: topicRule('READ'),
   /** OffsetFetch, and the topics that a group's members subscribe to. */
   describe: topicRule('DESCRIBE'),

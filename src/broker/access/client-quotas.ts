@@ -120,7 +120,8 @@ export class ClientQuotas {
     const busy = this.charge('request_percentage', client, busyMs)
     if (this.#changedTooMuch.has(asker)) return Math.max(busy, this.#changeExcessMs(client))
     if (api === apis.produce) return Math.max(busy, this.charge('producer_byte_rate', client, requestBytes))
-    if (api === apis.fetch) return Math.max(busy, this.charge('consumer_byte_rate', client, answerBytes))
+    if (api === apis.fetch || api === apis.shareFetch)
+      return Math.max(busy, this.charge('consumer_byte_rate', client, answerBytes))
     return busy
   }
 

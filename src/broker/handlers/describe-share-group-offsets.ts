@@ -6,14 +6,14 @@ import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { isRefused } from '../../coordinator/groups/model/membership.ts'
 import { type ShareGroup, shareKind } from '../../coordinator/groups/share/share-group.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
-import { apis, shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
 } from '../../wire/messages/share-group-offsets.ts'
-import { shareGroupRules, topicRules } from '../access/api-permissions.ts'
+import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { BrokerParts, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
@@ -26,7 +26,7 @@ type Ends = ReadonlyMap<PartitionStore, number>
 const leaderWaitMs = 2_000
 
 export const describeShareGroupOffsets = handler({
-  api: shareGroupApis.describeShareGroupOffsets,
+  api: apis.describeShareGroupOffsets,
 
   topicsOf: ({ groups }) => groups.flatMap(({ topics }) => topics ?? []).map(({ topicName }) => ({ name: topicName })),
 
@@ -41,7 +41,7 @@ export const describeShareGroupOffsets = handler({
 
 async function describe({ groupId, topics }: AskedGroup, context: RequestContext): Promise<DescribedGroup> {
   const { principal, parts } = context
-  const rule = shareGroupRules.describeShareGroupOffsets
+  const rule = accessRules.describeShareGroupOffsets
   if (!parts.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
   const mayDescribe = ({ topicName }: AskedTopic) => parts.access.check(principal, topicRules.describe, topicName)
 

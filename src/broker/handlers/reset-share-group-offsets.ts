@@ -7,13 +7,13 @@ import { isRefused, type Refused, refusal } from '../../coordinator/groups/model
 import type { ShareGroup } from '../../coordinator/groups/share/share-group.ts'
 import type { Reset } from '../../coordinator/groups/share/stored-queues.ts'
 import type { Topic } from '../../engine/api/storage.ts'
-import { shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {
   AlterShareGroupOffsetsResponse,
   DeleteShareGroupOffsetsResponse,
 } from '../../wire/messages/share-group-offsets.ts'
-import { shareGroupRules, topicRules } from '../access/api-permissions.ts'
+import { accessRules, topicRules } from '../access/api-permissions.ts'
 import { tell } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
@@ -23,12 +23,12 @@ import { handler } from '../request/handler.ts'
 const noStart = -1
 
 export const alterShareGroupOffsets = handler({
-  api: shareGroupApis.alterShareGroupOffsets,
+  api: apis.alterShareGroupOffsets,
 
   topicsOf: ({ topics }) => topics.map(({ topicName }) => ({ name: topicName })),
 
   async handle({ groupId, topics }, context): Promise<AlterShareGroupOffsetsResponse> {
-    const rule = shareGroupRules.alterShareGroupOffsets
+    const rule = accessRules.alterShareGroupOffsets
     if (!context.parts.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
     const resets: Reset[] = []
     const responses = topics.map(({ topicName, partitions }) => {
@@ -51,12 +51,12 @@ export const alterShareGroupOffsets = handler({
 })
 
 export const deleteShareGroupOffsets = handler({
-  api: shareGroupApis.deleteShareGroupOffsets,
+  api: apis.deleteShareGroupOffsets,
 
   topicsOf: ({ topics }) => topics.map(({ topicName }) => ({ name: topicName })),
 
   async handle({ groupId, topics }, context): Promise<DeleteShareGroupOffsetsResponse> {
-    const rule = shareGroupRules.deleteShareGroupOffsets
+    const rule = accessRules.deleteShareGroupOffsets
     if (!context.parts.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
     const asked = new Map(topics.map(({ topicName }) => [topicName, readableTopic(context, topicName)]))
     const wanted = new Set(Array.from(asked.values(), idOf))

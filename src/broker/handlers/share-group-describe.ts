@@ -5,18 +5,18 @@
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import { assignorName } from '../../coordinator/groups/share/members.ts'
 import { shareKind } from '../../coordinator/groups/share/share-group.ts'
-import { shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { operationsNotAsked } from '../../wire/messages/metadata.ts'
 import type { ShareGroupDescribeResponse } from '../../wire/messages/share-group-describe.ts'
-import { authorizedOperations, shareGroupRules, topicRules } from '../access/api-permissions.ts'
+import { accessRules, authorizedOperations, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
 type DescribedGroup = ShareGroupDescribeResponse['groups'][number]
 
 export const shareGroupDescribe = handler({
-  api: shareGroupApis.shareGroupDescribe,
+  api: apis.shareGroupDescribe,
 
   async handle({ groupIds, includeAuthorizedOperations }, context): Promise<ShareGroupDescribeResponse> {
     const groups = [...new Set(groupIds)].map(groupId => describe(groupId, includeAuthorizedOperations, context))
@@ -28,7 +28,7 @@ export const shareGroupDescribe = handler({
 
 async function describe(groupId: string, withOperations: boolean, context: RequestContext): Promise<DescribedGroup> {
   const { principal, parts } = context
-  const rule = shareGroupRules.shareGroupDescribe
+  const rule = accessRules.shareGroupDescribe
   if (!parts.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
   if (groupId === '') return refused(groupId, refusal('INVALID_GROUP_ID'))
   const group = await parts.groups.read(shareKind, groupId, ({ state, members }) => ({

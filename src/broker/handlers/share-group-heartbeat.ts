@@ -4,13 +4,13 @@ import { isRefused, type Refused, refusal } from '../../coordinator/groups/model
 import { type Assigned, heartbeatOf } from '../../coordinator/groups/share/members.ts'
 import { type ShareGroup, shareKind } from '../../coordinator/groups/share/share-group.ts'
 import { invalidGroupId } from '../../coordinator/queues/coordinated-queues.ts'
-import { shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
 } from '../../wire/messages/share-group-heartbeat.ts'
-import { shareGroupRules, topicRules } from '../access/api-permissions.ts'
+import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
@@ -18,7 +18,7 @@ import { handler } from '../request/handler.ts'
 const memberIdLengthMax = 36
 
 export const shareGroupHeartbeat = handler({
-  api: shareGroupApis.shareGroupHeartbeat,
+  api: apis.shareGroupHeartbeat,
 
   // The first response can then assign a topic that was just created through another node.
   topicsOf: ({ memberEpoch, subscribedTopicNames }) =>
@@ -36,7 +36,7 @@ export const shareGroupHeartbeat = handler({
 async function heartbeat(request: ShareGroupHeartbeatRequest, context: RequestContext): Promise<Assigned | Refused> {
   const { principal, parts, clientId, connection } = context
   const { groupId, memberEpoch, subscribedTopicNames } = request
-  const rule = shareGroupRules.shareGroupHeartbeat
+  const rule = accessRules.shareGroupHeartbeat
   if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
   const mayDescribe = (topic: string) => parts.access.check(principal, topicRules.describe, topic)
   if (subscribedTopicNames?.every(mayDescribe) === false) return refusal(topicRules.describe.refusal)

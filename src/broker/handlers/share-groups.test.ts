@@ -2,13 +2,11 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { FencedQueue } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
-import { apis, shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import type { Access } from '../access/api-permissions.ts'
-import { own, restart, serveShareGroups, shareHeartbeat } from '../testing/share-group-client.ts'
+import { own, restart, shareHeartbeat } from '../testing/share-group-client.ts'
 import { batchOf, errorIn, type TestClient, testBroker } from '../testing/test-broker.ts'
 import { passing, TestCluster } from '../testing/test-cluster.ts'
-
-serveShareGroups()
 
 function scene(access?: Access) {
   const node = testBroker({ 'offsets.topic.num.partitions': '1' }, access)
@@ -24,12 +22,12 @@ const produce = (client: TestClient, index: number, count: number) =>
   })
 
 const described = async (client: TestClient, groupId = 'g') =>
-  (await client.ask(shareGroupApis.shareGroupDescribe, 1, { groupIds: [groupId] })).groups[0]!
+  (await client.ask(apis.shareGroupDescribe, 1, { groupIds: [groupId] })).groups[0]!
 
 type Asked = { topicName: string; partitions: number[] }[] | null
 
 async function offsets(client: TestClient, topics: Asked = null, groupId = 'g') {
-  const { groups } = await client.ask(shareGroupApis.describeShareGroupOffsets, 1, { groups: [{ groupId, topics }] })
+  const { groups } = await client.ask(apis.describeShareGroupOffsets, 1, { groups: [{ groupId, topics }] })
   if (errorIn(groups[0]) !== 'NONE') return errorIn(groups[0])
   return groups[0]!.topics.flatMap(({ topicName, partitions }) =>
     partitions.map(one =>
@@ -40,12 +38,12 @@ async function offsets(client: TestClient, topics: Asked = null, groupId = 'g') 
 
 async function alter(client: TestClient, partitionIndex: number, startOffset: number, topicName = 'jobs') {
   const topics = [{ topicName, partitions: [{ partitionIndex, startOffset }] }]
-  const response = await client.ask(shareGroupApis.alterShareGroupOffsets, 0, { groupId: 'g', topics })
+  const response = await client.ask(apis.alterShareGroupOffsets, 0, { groupId: 'g', topics })
   return errorIn(response.responses[0]?.partitions[0] ?? response)
 }
 
 async function deleteOffsets(client: TestClient, topicName = 'jobs') {
-  const response = await client.ask(shareGroupApis.deleteShareGroupOffsets, 0, {
+  const response = await client.ask(apis.deleteShareGroupOffsets, 0, {
     groupId: 'g',
     topics: [{ topicName }],
   })

@@ -40,6 +40,8 @@ export interface AcquireRequest extends Member {
   readonly isRecordLimit: boolean
   /** The first batch comes however large it is. */
   readonly bytesMax: number
+  /** Its room limits the bytes too, as it is when the records are locked. The caller charges it. */
+  readonly memory?: { readonly roomBytes: number } | undefined
   readonly waitMs: number
   readonly signal: AbortSignal
 }

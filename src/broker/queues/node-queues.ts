@@ -11,6 +11,7 @@ import { itemsMax, withAction } from './messages.ts'
 import { ReceiptLeader } from './receipt-leader.ts'
 import { type QueueCaller, QueueService, type QueueServiceParts } from './service.ts'
 import { ShareLeader } from './share-leader.ts'
+import { ShareSessions } from './share-sessions.ts'
 import { type PooledTake, TakePool } from './take-pool.ts'
 
 export interface NodeQueuesParts extends Omit<LoadedQueuesParts, 'fail'> {
@@ -32,6 +33,7 @@ export class NodeQueues {
   readonly loaded: LoadedQueues
   /** For ShareFetch and ShareAcknowledge. */
   readonly share: LeaderQueues
+  readonly shareSessions: ShareSessions
   /** For the requests of other nodes. */
   readonly receipts: ReceiptLeader
   readonly #parts: NodeQueuesParts
@@ -47,6 +49,17 @@ export class NodeQueues {
     this.#parts = parts
     this.loaded = new LoadedQueues({ ...parts, fail: error => this.#report(error) })
     this.share = new ShareLeader(this.loaded, clock)
+    this.shareSessions = new ShareSessions({
+      sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
+      onEnd: member => {
+        // A closing connection calls this, and has nobody to throw to.
+        try {
+          this.share.releaseMember(member)
+        } catch (error) {
+          this.#report(error)
+        }
+      },
+    })
     this.receipts = new ReceiptLeader(this.loaded, clock)
     this.#service = {
       storage,

@@ -76,11 +76,12 @@ export class ShareLeader implements LeaderQueues {
   }
 
   async #acquireNow(
-    { memberId, isRecordLimit, signal, ...limits }: AcquireRequest,
+    { memberId, isRecordLimit, signal, memory, ...limits }: AcquireRequest,
     opened: readonly (LedQueue | Failure)[],
   ) {
     const as = isRecordLimit ? 'cut batches' : 'batches'
-    let { recordsMax, bytesMax } = limits
+    let { recordsMax } = limits
+    let bytesMax = Math.min(limits.bytesMax, memory?.roomBytes ?? limits.bytesMax)
     const acquired: Acquired[] = []
     const locks: [LedQueue, Locked][] = []
     for (const queue of opened) {

@@ -16,6 +16,7 @@ import type { AclAccess } from '../access/acl-authorizer.ts'
 import type { Access } from '../access/api-permissions.ts'
 import type { ClientQuotas } from '../access/client-quotas.ts'
 import type { LeaderQueues } from '../queues/leader-api.ts'
+import type { ShareSessions } from '../queues/share-sessions.ts'
 import type { AnswerMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
@@ -87,6 +88,7 @@ export interface BrokerParts {
   readonly forwarder: Forwarder | null
   /** Those of the partitions that this node leads. */
   readonly queues: LeaderQueues
+  readonly shareSessions: ShareSessions
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly transactionalAppends: TransactionalAppends

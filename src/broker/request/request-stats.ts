@@ -58,17 +58,21 @@ function countIn(type: TypeNode): CountErrors | null {
   return type.kind === 'struct' ? countInStruct(type) : null
 }
 
+const codeNames: ReadonlySet<string> = new Set(['errorCode', 'acknowledgeErrorCode'])
+
 function countInStruct({ fields }: StructNode): CountErrors | null {
-  const hasCode = fields.some(({ name, type }) => name === 'errorCode' && type.kind === 'int16')
+  const codes = fields.filter(({ name, type }) => codeNames.has(name) && type.kind === 'int16').map(({ name }) => name)
   const nested = fields.flatMap(({ name, type }) => {
     const count = countIn(type)
     return count === null ? [] : [{ name, count }]
   })
-  if (!hasCode && nested.length === 0) return null
+  if (codes.length === 0 && nested.length === 0) return null
   return (value, into) => {
     if (value === null || value === undefined) return
-    const { errorCode = 0 } = value as { readonly errorCode?: number }
-    if (hasCode && errorCode !== 0) note(into, errorCode)
+    for (const name of codes) {
+      const code = (value as Readonly<Record<string, number | undefined>>)[name] ?? 0
+      if (code !== 0) note(into, code)
+    }
     for (const { name, count } of nested) count((value as Readonly<Record<string, unknown>>)[name], into)
   }
 }

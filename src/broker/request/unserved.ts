@@ -15,7 +15,6 @@ const tooNew = "set the client's Kafka version to 4.3.0 or earlier, or let it ne
 
 /** By API key: the first request of each kind of group that does not exist here. */
 const groupApis: ReadonlyMap<number, readonly [name: string, remedy: string]> = new Map([
-  [76, ['ShareGroupHeartbeat', 'use a consumer group instead of a share group']],
   [88, ['StreamsGroupHeartbeat', 'set group.protocol=classic']],
 ])
 

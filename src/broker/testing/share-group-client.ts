@@ -4,18 +4,10 @@ import { offset } from '../../base/ids.ts'
 import type { LoadedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { encodeChange } from '../../queues/encoding.ts'
 import type { Change } from '../../queues/types.ts'
-import { shareGroupApis } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ShareGroupHeartbeatRequest } from '../../wire/messages/share-group-heartbeat.ts'
-import { handlers } from '../broker.ts'
-import { shareGroupHandlers } from '../handlers/share-groups.ts'
-import type { Handler } from '../request/handler.ts'
 import { restarted, type TestBroker, type TestClient } from './test-broker.ts'
-
-/** Brokers that are created afterwards serve these APIs, even while they are not advertised to users. */
-export function serveShareGroups(): void {
-  ;(handlers as Handler[]).push(...shareGroupHandlers.filter(one => !handlers.includes(one)))
-}
 
 /** Resolves when the new broker has loaded its groups. */
 export async function restart(node: TestBroker): Promise<TestBroker> {
@@ -28,7 +20,7 @@ export async function restart(node: TestBroker): Promise<TestBroker> {
 export function shareHeartbeat(client: TestClient, fields: Partial<ShareGroupHeartbeatRequest> = {}) {
   const subscribedTopicNames = (fields.memberEpoch ?? 0) === 0 ? ['jobs'] : null
   const request = { groupId: 'g', memberId: 'a', memberEpoch: 0, subscribedTopicNames, ...fields }
-  return client.ask(shareGroupApis.shareGroupHeartbeat, 1, request)
+  return client.ask(apis.shareGroupHeartbeat, 1, request)
 }
 
 export interface Owner extends LoadedQueue {

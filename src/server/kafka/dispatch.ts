@@ -16,6 +16,7 @@ import type { AnswerSize } from '../net/connection-limits.ts'
 const answerSizes: ReadonlyMap<number, AnswerSize> = new Map([
   [apis.produce.key, 'small'],
   [apis.fetch.key, 'large'],
+  [apis.shareFetch.key, 'large'],
   [apis.joinGroup.key, 'held'],
   [apis.syncGroup.key, 'held'],
 ])

@@ -153,6 +153,7 @@ function textDoor(
     ...parts,
     queueStore,
     queues: nodeQueues.share,
+    shareSessions: nodeQueues.shareSessions,
     nodeQueues,
     forwarder: null,
     served: [],

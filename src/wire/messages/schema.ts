@@ -17,7 +17,7 @@
 import type { TopicId } from '../../base/ids.ts'
 import { noTopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { Rope } from '../../base/rope.ts'
+import { emptyRope, type Rope } from '../../base/rope.ts'
 
 declare const readAs: unique symbol
 declare const writtenAs: unique symbol
@@ -134,6 +134,7 @@ export const bytes: Type<Buffer> = { kind: 'bytes', nullableSince: never }
 export const nullableBytes: Type<Buffer | null> = { kind: 'bytes', nullableSince: 0 }
 /** Record batches: a view of the frame when read, appended by reference when written. */
 export const records: Type<Rope | null> = { kind: 'records', nullableSince: 0 }
+export const requiredRecords: Type<Rope> = { kind: 'records', nullableSince: never }
 
 export function array<Read, Written>(element: Type<Read, Written>): Type<readonly Read[], readonly Written[]> {
   return { kind: 'array', element, nullableSince: never }
@@ -243,7 +244,7 @@ export function zeroOf(type: TypeNode): unknown {
     case 'bytes':
       return noBytes
     case 'records':
-      return null
+      return type.nullableSince === never ? emptyRope : null
     case 'array':
       return noElements
     case 'struct':

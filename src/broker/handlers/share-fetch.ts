@@ -1,0 +1,190 @@
+/**
+ * ShareFetch: locks records of a share session's partitions for its member, after applying the acknowledgements that came along. Every
+ * partition that a request names joins the session. The response waits up to `maxWaitMs` for the first record; `minBytes` and
+ * `batchSize` have no effect. It needs READ on the group and on the topics.
+ *
+ * 2+ `record_limit`, and renewals. A request that renews fetches nothing, because the wait could outlast the renewed locks.
+ */
+import { emptyRope } from '../../base/rope.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { ShareFetchRequest, ShareFetchResponse } from '../../wire/messages/share-fetch.ts'
+import { accessRules } from '../access/api-permissions.ts'
+import type { Acquired, QueuePartition } from '../queues/leader-api.ts'
+import { partitionKey, type ShareSession, shareEpochs } from '../queues/share-sessions.ts'
+import { untilCalled } from '../queues/waits.ts'
+import type { RequestContext } from '../request/context.ts'
+import { handler } from '../request/handler.ts'
+import { LeaderHints } from '../request/leader-hints.ts'
+import { waitMsWithin } from '../request/timeouts.ts'
+import {
+  type Acknowledged,
+  acknowledge,
+  acknowledgeMessageOf,
+  byTopic,
+  leaderOf,
+  memberOf,
+  type NamedPartition,
+  partitionsOf,
+  refusalOf,
+  topicChecker,
+  topicsOf,
+} from './share-requests.ts'
+
+type Fetched = QueuePartition & Acquired
+
+const acquireModes = { wholeBatches: 0, recordLimit: 1 } as const
+
+/** Clients repeat a failed fetch at once. An error that will come again is held back this long, so that they do not spin. */
+const errorPauseMs = 100
+
+/** Java's client throws IllegalStateException at any other error of a partition. */
+const partitionErrors: ReadonlySet<KafkaErrorName> = new Set([
+  'NONE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'UNKNOWN_TOPIC_ID',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'KAFKA_STORAGE_ERROR',
+  'OFFSET_NOT_AVAILABLE',
+  'CORRUPT_MESSAGE',
+])
+
+export const shareFetch = handler({
+  api: apis.shareFetch,
+  topicsOf,
+
+  async handle(request, context): Promise<ShareFetchResponse> {
+    const { shareSessions, clock, configs } = context.parts
+    const member = memberOf(request, accessRules.shareFetch, context)
+    if ('errorCode' in member) return member
+    const named = partitionsOf(request)
+    const withRanges = named.filter(({ ranges }) => ranges.length > 0)
+    const problem = problemOf(request, withRanges)
+    if (problem !== null) return refusalOf('INVALID_REQUEST', problem)
+
+    const epoch = request.shareSessionEpoch
+    const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, configs.settings.fetchWaitMsMax))
+    const untilMs = clock.monotonicMs() + waitMs
+    const update = { added: named, forgotten: forgottenOf(request), connection: context.connection.signal }
+    const session =
+      epoch === shareEpochs.initial ? shareSessions.open(member, update) : shareSessions.resume(member, epoch, update)
+    if (session === 'SHARE_SESSION_LIMIT_REACHED') await pause(context, waitMs, update.connection)
+    if (typeof session === 'string') return refusalOf(session)
+
+    // The acknowledgements come first, so that new locks do not run down while the coordinator is slow.
+    const acknowledged = await acknowledge(session, withRanges, request, context)
+    const fetched = request.isRenewAck || session.signal.aborted ? [] : await fetch(session, request, untilMs, context)
+    const isNews = ({ error, ranges }: Fetched) => error !== 'NONE' || ranges.length > 0
+    return responseOf(session, epoch === shareEpochs.initial ? fetched : fetched.filter(isNews), acknowledged, context)
+  },
+
+  failed: (_request, error) => refusalOf(error),
+})
+
+function problemOf(request: ShareFetchRequest, withRanges: readonly NamedPartition[]): string | null {
+  const { shareSessionEpoch, shareAcquireMode, isRenewAck, maxWaitMs, minBytes, maxBytes, maxRecords } = request
+  if (isRenewAck && [maxWaitMs, minBytes, maxBytes, maxRecords].some(limit => limit !== 0))
+    return 'With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0.'
+  if (shareAcquireMode !== acquireModes.wholeBatches && shareAcquireMode !== acquireModes.recordLimit)
+    return 'ShareAcquireMode must be 0 or 1.'
+  if (shareSessionEpoch === shareEpochs.initial && withRanges.length > 0)
+    return 'A request that opens a share session must not have acknowledgements.'
+  return null
+}
+
+function forgottenOf({ forgottenTopicsData }: ShareFetchRequest): QueuePartition[] {
+  return forgottenTopicsData.flatMap(({ topicId, partitions }) => partitions.map(partition => ({ topicId, partition })))
+}
+
+/** One result for each partition of the session. */
+async function fetch(
+  session: ShareSession,
+  request: ShareFetchRequest,
+  untilMs: number,
+  context: RequestContext,
+): Promise<Fetched[]> {
+  const { queues, shareSessions, clock, configs } = context.parts
+  const { answerMemory } = context.connection
+  const { groupId, memberId, signal } = session
+  const errorOf = topicChecker(context)
+  const all = [...session.partitions.values()]
+  const partitions = all.filter(({ topicId }) => errorOf(topicId) === 'NONE')
+  const acquired = await queues.acquire({
+    groupId,
+    memberId,
+    partitions,
+    recordsMax: request.maxRecords,
+    isRecordLimit: request.shareAcquireMode === acquireModes.recordLimit,
+    bytesMax: Math.max(Math.min(request.maxBytes, configs.settings.fetchBytesMax), 0),
+    memory: answerMemory,
+    waitMs: partitions.length === 0 ? 0 : untilMs - clock.monotonicMs(),
+    signal,
+  })
+  let bytes = 0
+  let place = 0
+  const fetched = all.map((id): Fetched => {
+    const error = errorOf(id.topicId)
+    const result = error === 'NONE' ? acquired[place++]! : nothing(error)
+    const { records, ranges } = result
+    if (ranges.length > 0) shareSessions.noteServed(session, id)
+    bytes += records.length
+    return { topicId: id.topicId, partition: id.partition, error: result.error, records, ranges }
+  })
+  if (bytes > 0 && answerMemory !== undefined) {
+    answerMemory.charge(bytes)
+    context.releases.push(() => answerMemory.release(bytes))
+  }
+  if (bytes === 0 && !fetched.some(one => isLedElsewhere(one, context)))
+    await pause(context, Math.min(errorPauseMs, untilMs - clock.monotonicMs()), signal)
+  return fetched
+}
+
+const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
+
+function isLedElsewhere({ error, topicId, partition }: Fetched, { parts: { storage } }: RequestContext): boolean {
+  if (error !== 'NOT_LEADER_OR_FOLLOWER') return false
+  const leader = storage.topicById(topicId)?.partitions[partition]?.leader ?? -1
+  return leader >= 0 && leader !== storage.nodeId
+}
+
+async function pause({ parts }: RequestContext, ms: number, signal: AbortSignal): Promise<void> {
+  if (ms > 0 && !signal.aborted) await untilCalled([], parts.clock, ms, signal)
+}
+
+function responseOf(
+  { groupId }: ShareSession,
+  fetched: readonly Fetched[],
+  acknowledged: readonly Acknowledged[],
+  context: RequestContext,
+): ShareFetchResponse {
+  const results = new Map(fetched.map(one => [partitionKey(one), one]))
+  const acknowledgeErrors = new Map<string, KafkaErrorName>()
+  // Java's client fails the acknowledgements of a partition that the response leaves out.
+  for (const { topicId, partition, error } of acknowledged) {
+    const key = partitionKey({ topicId, partition })
+    acknowledgeErrors.set(key, error)
+    if (!results.has(key)) results.set(key, { topicId, partition, error: 'NONE', records: emptyRope, ranges: [] })
+  }
+  const hints = new LeaderHints(context)
+  const responses = byTopic(results.values(), one => {
+    const acknowledgeError = acknowledgeErrors.get(partitionKey(one)) ?? 'NONE'
+    const isExpected = partitionErrors.has(one.error)
+    return {
+      partitionIndex: one.partition,
+      errorCode: kafkaErrors[isExpected ? one.error : 'UNKNOWN_SERVER_ERROR'],
+      errorMessage: isExpected ? null : `The share group's state was not loaded: ${one.error}.`,
+      acknowledgeErrorCode: kafkaErrors[acknowledgeError],
+      acknowledgeErrorMessage: acknowledgeMessageOf(acknowledgeError),
+      currentLeader: leaderOf(hints, one.error === 'NONE' ? acknowledgeError : one.error, one),
+      records: one.records,
+      acquiredRecords: one.ranges,
+    }
+  })
+  return {
+    errorCode: kafkaErrors.NONE,
+    acquisitionLockTimeoutMs: context.parts.queues.lockMs(groupId),
+    responses,
+    nodeEndpoints: hints.nodes?.nodeEndpoints ?? [],
+  }
+}

@@ -1,0 +1,116 @@
+/** What ShareFetch and ShareAcknowledge have in common: the member, its acknowledgements, and the form of the response. */
+import type { TopicId } from '../../base/ids.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { ShareAcknowledgeRequest } from '../../wire/messages/share-fetch.ts'
+import { type AccessRule, topicRules } from '../access/api-permissions.ts'
+import type { AcknowledgedRange, Member, QueuePartition } from '../queues/leader-api.ts'
+import { partitionKey, type ShareSession, shareEpochs } from '../queues/share-sessions.ts'
+import type { NamedTopic } from '../request/catch-up.ts'
+import type { RequestContext } from '../request/context.ts'
+import { findTopic } from '../request/find-partition.ts'
+import type { LeaderHints } from '../request/leader-hints.ts'
+
+/** A ShareFetch has all these fields too. */
+type ShareRequest = ShareAcknowledgeRequest
+
+export interface NamedPartition extends QueuePartition {
+  readonly ranges: readonly AcknowledgedRange[]
+}
+
+export interface Acknowledged extends QueuePartition {
+  readonly error: KafkaErrorName
+}
+
+/** Kafka's bound: the length of a UUID as text. */
+const memberIdLengthMax = 36
+const renewType = 4
+const noLeader = { leaderId: -1, leaderEpoch: -1 }
+
+const acknowledgeMessages: Partial<Record<KafkaErrorName, string>> = {
+  INVALID_RECORD_STATE:
+    'This member does not hold the lock of every record, or the group does not allow renewal. No acknowledgement was applied.',
+  INVALID_REQUEST:
+    'Acknowledgement batches must ascend without overlap and have known types, and a renewal needs IsRenewAck.',
+}
+
+export const acknowledgeMessageOf = (error: KafkaErrorName): string | null => acknowledgeMessages[error] ?? null
+
+/** The response to a request that fails as a whole. */
+export function refusalOf(error: KafkaErrorName, errorMessage: string | null = null) {
+  return { errorCode: kafkaErrors[error], errorMessage, responses: [], nodeEndpoints: [] }
+}
+
+/** Like Kafka, a leader does not ask the coordinator whether the member is in the group. */
+export function memberOf({ groupId, memberId }: ShareRequest, rule: AccessRule, { parts, principal }: RequestContext) {
+  if (groupId === null || groupId === '') return refusalOf('INVALID_REQUEST', 'GroupId must not be empty.')
+  if (!parts.access.check(principal, rule, groupId)) return refusalOf(rule.refusal)
+  if (memberId === null || memberId === '' || memberId.length > memberIdLengthMax)
+    return refusalOf('INVALID_REQUEST', `MemberId must have 1 to ${memberIdLengthMax} characters.`)
+  return { groupId, memberId } satisfies Member
+}
+
+export function topicsOf({ topics }: ShareRequest): NamedTopic[] {
+  return topics.map(({ topicId, partitions }) => ({ topicId, partitions: partitions.map(one => one.partitionIndex) }))
+}
+
+/** Each partition once. The ranges of one that is named twice are joined, so that they are still applied together or not at all. */
+export function partitionsOf({ topics }: ShareRequest): NamedPartition[] {
+  const named = new Map<string, QueuePartition & { ranges: AcknowledgedRange[] }>()
+  for (const { topicId, partitions } of topics) {
+    for (const { partitionIndex: partition, acknowledgementBatches } of partitions) {
+      const key = partitionKey({ topicId, partition })
+      const entry = named.get(key) ?? { topicId, partition, ranges: [] }
+      named.set(key, entry)
+      for (const range of acknowledgementBatches) entry.ranges.push(range)
+    }
+  }
+  return [...named.values()]
+}
+
+/** Why the client cannot read a topic, or NONE. The result remembers the topics of one request. */
+export function topicChecker(context: RequestContext): (topicId: TopicId) => KafkaErrorName {
+  const errors = new Map<TopicId, KafkaErrorName>()
+  return topicId => {
+    const found = errors.get(topicId) ?? findTopic(context, topicRules.read, true, '', topicId)
+    const error = typeof found === 'string' ? found : 'NONE'
+    errors.set(topicId, error)
+    return error
+  }
+}
+
+/**
+ * Applies the acknowledgements before it returns, and resolves when they are durable. A final request then ends its session, which
+ * frees the records that are still locked.
+ */
+export function acknowledge(
+  session: ShareSession,
+  partitions: readonly NamedPartition[],
+  { isRenewAck, shareSessionEpoch }: ShareRequest,
+  context: RequestContext,
+): Promise<Acknowledged[]> {
+  const { queues, shareSessions } = context.parts
+  const errorOf = topicChecker(context)
+  const all = partitions.map(async ({ topicId, partition, ranges }): Promise<Acknowledged> => {
+    let error = errorOf(topicId)
+    if (error === 'NONE' && !isRenewAck && ranges.some(range => range.acknowledgeTypes.includes(renewType)))
+      error = 'INVALID_REQUEST'
+    if (error === 'NONE') error = await queues.acknowledge(session, { topicId, partition }, ranges)
+    return { topicId, partition, error }
+  })
+  if (shareSessionEpoch === shareEpochs.final) shareSessions.end(session)
+  return Promise.all(all)
+}
+
+/** The field is not optional in these responses, and its zero value would name node 0. */
+export function leaderOf(hints: LeaderHints, error: KafkaErrorName, { topicId, partition }: QueuePartition) {
+  const leader = hints.of(error, '', topicId, partition)?.currentLeader ?? noLeader
+  return leader.leaderId < 0 ? noLeader : leader
+}
+
+/** Each topic once: Java's client keeps the topics of a response in a set. */
+export function byTopic<T extends QueuePartition, P>(items: Iterable<T>, responseOf: (item: T) => P) {
+  return [...Map.groupBy(items, ({ topicId }) => topicId)].map(([topicId, ofTopic]) => ({
+    topicId,
+    partitions: ofTopic.map(responseOf),
+  }))
+}
