@@ -258,14 +258,9 @@ export class ClusterRouting implements Routing {
 
   /** How many members a group has, and its state. */
   async describe(groupId: string) {
-    const answer = await this.#askCoordinator(groupId, {
-      api: apis.describeGroups,
-      body: () => ({ groups: [groupId] }),
-      hasMoved: ({ groups }) => isAmong(movedGroup, groups[0]),
-    })
-    const group = answer?.groups[0]
-    if (group === undefined) return { error: 'COORDINATOR_NOT_AVAILABLE' as const, members: [], state: 'Dead' }
-    return { error: errorOf(group), members: group.members, state: group.groupState }
+    const group = await this.viewGroup({ groupId, offsetsMax: 0, lookUpsMax: 0 })
+    if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE' as const, members: [], state: 'Dead' }
+    return { error: errorOf(group), members: group.members, state: group.state }
   }
 
   #askLeader<A extends Api>(topic: Topic, index: number, request: Omit<Forwarded<A>, 'leader'>) {

@@ -425,11 +425,7 @@ export class Door {
       }
       const { error, groups: listed } = await groups.list()
       if (error !== 'NONE') return refuse(error, 'groups')
-      for (const { groupId } of listed) {
-        const { members } = await groups.describe(groupId)
-        const leaving = members.map(({ memberId, instanceId }) => ({ memberId, instanceId, reason: null }))
-        if (leaving.length > 0) await groups.leave({ groupId, members: leaving })
-      }
+      for (const { groupId } of listed) await groups.dismissMembers(groupId)
       return { error: 'NONE' }
     })
   }

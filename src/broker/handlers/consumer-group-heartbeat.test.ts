@@ -155,6 +155,17 @@ describe('members', () => {
     assert.equal(await a.beat({ memberEpoch: 3 }), 'FENCED_INSTANCE_ID')
   })
 
+  test('an operator removes a static member with LeaveGroup, and a reset of the broker removes all', async () => {
+    const broker = scene()
+    const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
+    const members = ['i', 'other'].map(groupInstanceId => ({ memberId: '', groupInstanceId }))
+    const left = await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members }))
+    assert.deepEqual(left.members.map(errorIn), ['NONE', 'UNKNOWN_MEMBER_ID'])
+    assert.deepEqual([await a.beat(), await settle(b)], ['UNKNOWN_MEMBER_ID', [[0, 1, 2, 3]]])
+    await answerTo(broker, broker.broker.groups.dismissMembers('g'))
+    assert.equal(await b.beat(), 'UNKNOWN_MEMBER_ID')
+  })
+
   test('choose the assignor, and the group config sets their interval', async () => {
     const broker = scene()
     await setGroupConfigs({ storage: broker.storage, configs: brokerConfigs(quick) }, 'g', {

@@ -1,5 +1,10 @@
 /** What a broker says of consumer groups: their state and members, and what they have committed. */
-import { type describeGroupsV5, FindCoordinatorKeyTypes } from '@platformatic/kafka'
+import {
+  type consumerGroupDescribeV0,
+  type describeGroupsV5,
+  FindCoordinatorKeyTypes,
+  type listGroupsV5,
+} from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import type { Cluster } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
@@ -43,11 +48,17 @@ export async function findGroup(cluster: Cluster, id: string): Promise<GroupFact
       false,
     )
     const group = answer.groups.find(({ groupId }) => groupId === id)
-    return group === undefined || group.groupState === 'Dead' ? null : groupFacts(group)
+    if (group !== undefined && group.groupState !== 'Dead') return groupFacts(group)
   } catch (error) {
-    if (kafkaErrorName(error) === 'GROUP_ID_NOT_FOUND') return await groupOfAnotherKind(cluster, id)
-    return await attempt(`describe group ${id}`, () => Promise.reject(error))
+    if (kafkaErrorName(error) !== 'GROUP_ID_NOT_FOUND')
+      await attempt(`describe group ${id}`, () => Promise.reject(error))
   }
+  return await groupOfAnotherKind(cluster, id, coordinator.nodeId)
+}
+
+/** Of every type, by id. Without `types` the library lists only classic groups. */
+export function allGroups(cluster: Cluster) {
+  return attempt('list groups', () => cluster.admin.listGroups({ types: [] }))
 }
 
 /** One that must exist; where it does not, the error names the nearest that does. */
@@ -55,16 +66,30 @@ export async function requireGroup(cluster: Cluster, id: string): Promise<GroupF
   const group = await findGroup(cluster, id)
   if (group !== null) return group
   const { nearestName } = await import('../../config/nearest-name.ts')
-  const near = nearestName(id, (await cluster.admin.listGroups({})).keys())
+  const near = nearestName(id, (await allGroups(cluster)).keys())
   const hint = near === null ? "'tidelog group ls' lists the groups" : `did you mean '${near}'?`
   throw new CliError(exitCodes.notFound, `there is no group '${id}' at ${cluster.name}; ${hint}`)
 }
 
-/** Groups of newer protocols are listed, and described by requests that are not known here. */
-async function groupOfAnotherKind(cluster: Cluster, id: string): Promise<GroupFacts | null> {
-  const listed = (await attempt('list groups', () => cluster.admin.listGroups({}))).get(id)
-  if (listed === undefined) return null
-  return { id, state: listed.state, protocolType: listed.protocolType, protocol: listed.groupType ?? '', members: [] }
+/** DescribeGroups knows only classic groups. Share and streams groups are described by requests that the library does not have. */
+async function groupOfAnotherKind(cluster: Cluster, id: string, coordinator: number): Promise<GroupFacts | null> {
+  const all = await attempt('list groups', () =>
+    cluster.call<listGroupsV5.ListGroupsResponse>('ListGroups', coordinator, [], []),
+  )
+  const listed = all.groups.find(({ groupId }) => groupId === id)
+  if (!listed?.groupType || listed.groupType === 'classic') return null
+  if (listed.groupType === 'consumer') {
+    const { groups } = await attempt(`describe group ${id}`, () =>
+      cluster.call<consumerGroupDescribeV0.ConsumerGroupDescribeResponse>(
+        'ConsumerGroupDescribe',
+        coordinator,
+        [id],
+        false,
+      ),
+    )
+    return groups[0] === undefined ? null : consumerGroupFacts(groups[0])
+  }
+  return { id, state: listed.groupState, protocolType: listed.protocolType, protocol: listed.groupType, members: [] }
 }
 
 /** What it has committed, in order. */
@@ -92,6 +117,25 @@ export function membersSentence({ id, members, state }: GroupFacts): string | nu
   const shown = members.slice(0, 3).map(({ clientId, clientHost }) => `${clientId} at ${clientHost.replace(/^\//, '')}`)
   const more = members.length > shown.length ? ', …' : ''
   return `group ${id} has ${members.length === 1 ? 'a member' : `${members.length} members`} (${shown.join(', ')}${more})`
+}
+
+function consumerGroupFacts(group: consumerGroupDescribeV0.ConsumerGroupDescribeResponseGroup): GroupFacts {
+  return {
+    id: group.groupId,
+    state: group.groupState,
+    protocolType: 'consumer',
+    protocol: group.assignorName,
+    members: group.members.map(member => ({
+      id: member.memberId,
+      instanceId: member.instanceId ?? null,
+      clientId: member.clientId,
+      clientHost: member.clientHost,
+      assignment: member.assignment.topicPartitions.map(({ topicName, partitions }) => ({
+        topic: topicName,
+        partitions,
+      })),
+    })),
+  }
 }
 
 function groupFacts(group: describeGroupsV5.DescribeGroupsResponseGroup): GroupFacts {

@@ -3,7 +3,7 @@ import { type Cluster, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, type Json, paint, printable, show, tableOf } from '../terminal/output.ts'
-import { committedOf, type GroupFacts, type MemberFacts, requireGroup } from './describe.ts'
+import { allGroups, committedOf, type GroupFacts, type MemberFacts, requireGroup } from './describe.ts'
 
 interface ListedGroup {
   readonly id: string
@@ -13,7 +13,7 @@ interface ListedGroup {
 
 export async function listGroups(flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
-    const listed = await attempt('list groups', () => cluster.admin.listGroups({}))
+    const listed = await allGroups(cluster)
     const groups: ListedGroup[] = [...listed.values()]
       .map(({ id, state, protocolType }) => ({ id, state, protocolType }))
       .sort((a, b) => (a.id < b.id ? -1 : 1))

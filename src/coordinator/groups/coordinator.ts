@@ -202,7 +202,8 @@ export class GroupCoordinator implements AsyncDisposable {
     const part = this.#home.current(await this.#part(request.groupId, false))
     if (typeof part === 'string') return { error: part, members: [] }
     const ask = (number: number): Happening => ({ do: 'leave', request: number, leave: request })
-    return (await this.#ask(part, request.groupId, ask)) as LeaveAnswer
+    const answer = await this.#ask(part, request.groupId, ask)
+    return ('response' in answer ? answer.response : answer) as LeaveAnswer
   }
 
   /** A request to a group of another kind than the classic one. */

@@ -11,7 +11,7 @@ import { join } from './join.ts'
 import { restore } from './load.ts'
 import { storedGroup } from './members.ts'
 import { commit, deleteGroup, deleteOffsets, expire, topicDeleted } from './offsets.ts'
-import { askMembership, joinOtherKind, stepOf } from './other-kinds.ts'
+import { askMembership, joinOtherKind, leaveOtherKind, stepOf } from './other-kinds.ts'
 import { onJoinTimer, onSyncTimer } from './rebalance.ts'
 import { endSessions, heartbeat, leave } from './sessions.ts'
 import type { Group } from './state.ts'
@@ -59,7 +59,8 @@ function perform(turn: Turn, event: GroupEvent): void {
       heartbeat(turn, event.request, event.heartbeat)
       return
     case 'leave':
-      leave(turn, event.request, event.leave)
+      if (membership === null) leave(turn, event.request, event.leave)
+      else leaveOtherKind(turn, membership, event)
       return
     case 'commit':
       commit(turn, event.request, event.commit)

@@ -12,6 +12,7 @@ import type { GroupEvent } from './events.ts'
 import { join } from './join.ts'
 import { forgetPending, storedGroup } from './members.ts'
 import { hasStoredGeneration } from './offsets.ts'
+import { leave } from './sessions.ts'
 import { exists, type Group } from './state.ts'
 import { answer, refuseJoin, type Turn, tell, write } from './step-context.ts'
 
@@ -71,6 +72,11 @@ export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<Gro
   // Without a record the group would be a simple one after a crash, whose offsets expire by the time of their commit.
   write(turn, [{ of: 'group', groupId: group.groupId, value: empty }], nothing)
   removeRecords(turn, former)
+}
+
+export function leaveOtherKind(turn: Turn, membership: Membership, asked: Extract<GroupEvent, { do: 'leave' }>): void {
+  if (membership.leave === undefined) leave(turn, asked.request, asked.leave)
+  else membership.leave(stepOf(turn, membership), asked.leave, (step, left) => step.respond(asked.request, left))
 }
 
 /** During a load. */

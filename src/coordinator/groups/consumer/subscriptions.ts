@@ -4,7 +4,6 @@
  * A pattern matches only the topics that its member may describe. Members with the same pattern and principal share one match, so a new
  * topic reaches all of them in the same assignment.
  */
-import { createHash } from 'node:crypto'
 import type { TopicId } from '../../../base/ids.ts'
 import { topicPattern } from '../assignors/topic-patterns.ts'
 import type { ConsumerDetails } from './member.ts'
@@ -104,7 +103,7 @@ export class Subscriptions {
     const list = this.#topics.topics()
     if (this.#hashed?.list !== list) {
       const text = this.existing().map(({ id, partitions }) => `${id} ${partitions.length}`)
-      const hash = text.length === 0 ? 0 : createHash('sha256').update(text.join()).digest().readUIntBE(0, 6)
+      const hash = text.length === 0 ? 0 : hashOf(text.join())
       this.#hashed = { list, hash }
     }
     return this.#hashed.hash
@@ -135,6 +134,16 @@ export class Subscriptions {
     const topics = this.stored.get(pattern) ?? new Set<string>()
     return { pattern, members: 0, topics, candidates: [], list: null, checkedAtMs: 0 }
   }
+}
+
+/** 52 bits, from two multiplicative hashes. */
+function hashOf(text: string): number {
+  let [high, low] = [1, 1]
+  for (let i = 0; i < text.length; i++) {
+    high = Math.imul(high ^ (high >>> 15) ^ text.charCodeAt(i), 0x9e3779b1)
+    low = Math.imul(low ^ text.charCodeAt(i), 0x01000193)
+  }
+  return (high >>> 12) * 2 ** 32 + (low >>> 0)
 }
 
 function keyOf({ pattern, principal }: ConsumerDetails): string {

@@ -11,13 +11,14 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Membership, type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
-import type { CommitRequest, FetchOffsetsRequest, GroupState } from '../model/requests.ts'
+import type { CommitRequest, FetchOffsetsRequest, GroupState, LeaveAnswer, LeaveRequest } from '../model/requests.ts'
 import { commitError, epochRefusal, fetchError, findMember, joinRefusal } from './admission.ts'
 import { isSame, nothing } from './assignment.ts'
 import {
   type GroupView,
   type Heartbeat,
   joinEpoch,
+  leaveEpoch,
   type Member,
   type MemberDetails,
   type Protocol,
@@ -139,6 +140,23 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   flush(step: Step): void {
+    this.#writer.flush(step)
+  }
+
+  leave(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveAnswer) => void): void {
+    let lastRemoved = ''
+    const members = asked.members.map(({ memberId, instanceId }) => {
+      // An operator names a static member by its instance id alone.
+      const id = memberId || (this.#roster.statics.get(instanceId ?? '')?.memberId ?? '')
+      const member = findMember(this.#roster, { memberId: id, instanceId, epoch: leaveEpoch, owned: null })
+      if (isRefused(member)) return { memberId, instanceId, error: member.error }
+      this.#remove(step, member, 'left')
+      lastRemoved = id
+      return { memberId, instanceId, error: 'NONE' as const }
+    })
+    this.#writer.afterChangesOf(step, lastRemoved, (later, error) =>
+      done(later, { error, members: error === 'NONE' ? members : [] }),
+    )
     this.#writer.flush(step)
   }
 

@@ -13,7 +13,15 @@ import type { GroupNews } from '../../../engine/api/events.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from './group-record.ts'
-import type { CommitRequest, DescribedGroup, FetchOffsetsRequest, GroupState, GroupType } from './requests.ts'
+import type {
+  CommitRequest,
+  DescribedGroup,
+  FetchOffsetsRequest,
+  GroupState,
+  GroupType,
+  LeaveAnswer,
+  LeaveRequest,
+} from './requests.ts'
 
 export interface GroupKind<M extends Membership = Membership> {
   readonly type: Exclude<GroupType, 'classic'>
@@ -70,6 +78,8 @@ export interface Membership extends OffsetRules {
   nextDeadlineMs(): number | null
   time(step: Step): void
   topicDeleted?(step: Step, topic: string, topicId: TopicId): void
+  /** LeaveGroup, with which operators remove members. Left out: it knows none of them. */
+  leave?(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveAnswer) => void): void
   /** Removes every member, as if it had left. */
   dismissMembers?(step: Step): void
   /** Responds to every request that waits. No `done` of a write is called afterwards. */
