@@ -121,6 +121,7 @@ describe('the manual names only what exists', () => {
       'exactly.once.source.support',
       'group.instance.id',
       'group.protocol',
+      'group.remote.assignor',
       'linger.ms',
       'max.partition.fetch.bytes',
       'max.poll.interval.ms',
