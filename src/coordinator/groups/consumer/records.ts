@@ -12,14 +12,11 @@ import {
   int32,
   int64,
   int64Saturating,
-  type Message,
-  message,
   nullableArray,
   nullableSince,
   nullableString,
   string,
   struct,
-  type Table,
   tagged,
   uuid,
   withDefault,
@@ -27,8 +24,9 @@ import {
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { assignmentOf, type HeldAssignment, hold, indexesOf } from '../heartbeat/assignment.ts'
 import type { CoreRecord, MemberState } from '../heartbeat/protocol.ts'
+import { decodeValue, encodeRecord, groupKey, memberKey, recordTable } from '../heartbeat/record-tables.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import { decodeRecordPart, encodeRecordPart } from '../model/offsets-format.ts'
+import { decodeRecordPart } from '../model/offsets-format.ts'
 import type { ConsumerDetails } from './member.ts'
 
 /** The topics that a pattern matched for any of the members that have it. */
@@ -40,17 +38,6 @@ export interface PatternRecord {
 
 export type ConsumerRecord = CoreRecord<ConsumerDetails> | PatternRecord
 
-function tables<const K extends Table, const V extends Table>(type: number, name: string, key: K, value: V) {
-  const common = { apiKey: type, versions: [0, 0] } as const
-  return {
-    type,
-    key: message({ ...common, name: `ConsumerGroup${name}Key`, flexibleSince: Number.POSITIVE_INFINITY, body: key }),
-    value: message({ ...common, name: `ConsumerGroup${name}Value`, flexibleSince: 0, body: value }),
-  }
-}
-
-const groupKey = { groupId: string }
-const memberKey = { groupId: string, memberId: string }
 const classicMember = struct({
   sessionTimeoutMs: int32,
   supportedProtocols: array(struct({ name: string, metadata: bytes })),
@@ -61,8 +48,11 @@ const heldPartitions = array(
 
 export const consumerTables = {
   // Kafka's own hashes have 64 bits. One that is read inexactly only raises the group epoch.
-  epoch: tables(3, 'Metadata', groupKey, { epoch: int32, metadataHash: tagged(0, 0, int64Saturating, 0) }),
-  member: tables(5, 'MemberMetadata', memberKey, {
+  epoch: recordTable(3, 'ConsumerGroupMetadata', groupKey, {
+    epoch: int32,
+    metadataHash: tagged(0, 0, int64Saturating, 0),
+  }),
+  member: recordTable(5, 'ConsumerGroupMemberMetadata', memberKey, {
     instanceId: nullableString,
     rackId: nullableString,
     clientId: string,
@@ -73,23 +63,23 @@ export const consumerTables = {
     serverAssignor: nullableString,
     classicMemberMetadata: tagged(0, 0, nullableSince(0, classicMember), null),
   }),
-  targetEpoch: tables(6, 'TargetAssignmentMetadata', groupKey, {
+  targetEpoch: recordTable(6, 'ConsumerGroupTargetAssignmentMetadata', groupKey, {
     assignmentEpoch: int32,
     assignmentTimestamp: tagged(0, 0, int64, 0),
   }),
-  target: tables(7, 'TargetAssignmentMember', memberKey, {
+  target: recordTable(7, 'ConsumerGroupTargetAssignmentMember', memberKey, {
     topicPartitions: array(struct({ topicId: uuid, partitions: array(int32) })),
   }),
-  current: tables(8, 'CurrentMemberAssignment', memberKey, {
+  current: recordTable(8, 'ConsumerGroupCurrentMemberAssignment', memberKey, {
     memberEpoch: int32,
     previousMemberEpoch: int32,
     state: int8,
     assignedPartitions: heldPartitions,
     partitionsPendingRevocation: heldPartitions,
   }),
-  pattern: tables(
+  pattern: recordTable(
     16,
-    'RegularExpression',
+    'ConsumerGroupRegularExpression',
     { groupId: string, regularExpression: string },
     { topics: array(string), version: int64, timestamp: int64 },
   ),
@@ -100,34 +90,23 @@ const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased
 
 export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): KindRecord {
   const { epoch, member, targetEpoch, target, current, pattern } = consumerTables
-  const encode = <K extends Message, V extends Message>(
-    table: { readonly type: number; readonly key: K; readonly value: V },
-    key: Draft<K>,
-    value: Draft<V> | null,
-  ): KindRecord => ({
-    of: 'kind',
-    groupId,
-    type: table.type,
-    key: encodeRecordPart(table.key, 0, table.type, key),
-    value: value === null ? null : encodeRecordPart(table.value, 0, 0, value),
-  })
   switch (record.of) {
     case 'epoch': {
       const { value } = record
-      return encode(epoch, { groupId }, value && { epoch: value.epoch, metadataHash: value.inputHash })
+      return encodeRecord(epoch, { groupId }, value && { epoch: value.epoch, metadataHash: value.inputHash })
     }
     case 'targetEpoch': {
       const { value } = record
       const body = value && { assignmentEpoch: value.epoch, assignmentTimestamp: value.timestampMs }
-      return encode(targetEpoch, { groupId }, body)
+      return encodeRecord(targetEpoch, { groupId }, body)
     }
     case 'member': {
       const { memberId, value } = record
-      return encode(member, { groupId, memberId }, value && memberBody(value.instanceId, value.details))
+      return encodeRecord(member, { groupId, memberId }, value && memberBody(value.instanceId, value.details))
     }
     case 'target': {
       const { memberId, value } = record
-      return encode(target, { groupId, memberId }, value && { topicPartitions: topicPartitionsOf(value) })
+      return encodeRecord(target, { groupId, memberId }, value && { topicPartitions: topicPartitionsOf(value) })
     }
     case 'current': {
       const { memberId, value } = record
@@ -138,13 +117,13 @@ export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): K
         assignedPartitions: heldBody(value.assigned),
         partitionsPendingRevocation: heldBody(value.revoking),
       }
-      return encode(current, { groupId, memberId }, body)
+      return encodeRecord(current, { groupId, memberId }, body)
     }
     case 'pattern': {
       const { value } = record
       // Kafka's version is an offset of its metadata log, and it matches the pattern again if that is behind.
       const body = value && { topics: value.topics, version: 0, timestamp: value.timestampMs }
-      return encode(pattern, { groupId, regularExpression: record.pattern }, body)
+      return encodeRecord(pattern, { groupId, regularExpression: record.pattern }, body)
     }
   }
 }
@@ -152,29 +131,28 @@ export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): K
 /** Throws a `ProtocolError`. */
 export function decodeConsumerRecord({ type, key, value }: KindRecord & { readonly value: Buffer }): ConsumerRecord {
   const { epoch, member, targetEpoch, target, current, pattern } = consumerTables
-  if (value.length < 2) throw new ProtocolError('a value is too short for its version')
-  const read = <V extends Message>(table: { readonly value: V }) =>
-    decodeRecordPart(table.value, value.readInt16BE(0), value)
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId
   switch (type) {
     case epoch.type: {
-      const body = read(epoch)
+      const body = decodeValue(epoch, value)
       return { of: 'epoch', value: { epoch: body.epoch, inputHash: body.metadataHash } }
     }
     case targetEpoch.type: {
-      const body = read(targetEpoch)
+      const body = decodeValue(targetEpoch, value)
       return { of: 'targetEpoch', value: { epoch: body.assignmentEpoch, timestampMs: body.assignmentTimestamp } }
     }
     case member.type: {
-      const body = read(member)
+      const body = decodeValue(member, value)
       return { of: 'member', memberId: memberId(), value: { instanceId: body.instanceId, details: detailsOf(body) } }
     }
     case target.type: {
-      const lists = read(target).topicPartitions.map(({ topicId, partitions }) => [topicId, partitions] as const)
+      const lists = decodeValue(target, value).topicPartitions.map(
+        ({ topicId, partitions }) => [topicId, partitions] as const,
+      )
       return { of: 'target', memberId: memberId(), value: assignmentOf(lists) }
     }
     case current.type: {
-      const body = read(current)
+      const body = decodeValue(current, value)
       const progress = {
         epoch: body.memberEpoch,
         previousEpoch: body.previousMemberEpoch,
@@ -186,7 +164,7 @@ export function decodeConsumerRecord({ type, key, value }: KindRecord & { readon
       return { of: 'current', memberId: memberId(), value: progress }
     }
     case pattern.type: {
-      const { topics, timestamp } = read(pattern)
+      const { topics, timestamp } = decodeValue(pattern, value)
       const { regularExpression } = decodeRecordPart(pattern.key, 0, key)
       return { of: 'pattern', pattern: regularExpression, value: { topics, timestampMs: timestamp } }
     }

@@ -10,15 +10,15 @@ export class DrivenGroup<M extends Membership, R> {
   readonly news: GroupNews[] = []
   group: M
   onGone: (memberId: string, why: Farewell) => void = () => {}
-  readonly #create: () => M
+  readonly #create: (driven: DrivenGroup<M, R>) => M
   readonly #waiting = new Map<number, (response: R | Refused) => void>()
   #writes: { readonly records: readonly KindRecord[]; readonly done: Parameters<Step['write']>[1] }[] = []
   #nowMs = 0
   #requests = 0
 
-  constructor(create: () => M) {
+  constructor(create: (driven: DrivenGroup<M, R>) => M) {
     this.#create = create
-    this.group = create()
+    this.group = create(this)
   }
 
   /** The number of requests without a response. */
@@ -80,7 +80,7 @@ export class DrivenGroup<M extends Membership, R> {
   }
 
   #applied(count: number): M {
-    const group = this.#create()
+    const group = this.#create(this)
     for (const record of this.log.slice(0, count)) group.apply(record)
     return group
   }
