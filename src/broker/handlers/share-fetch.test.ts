@@ -239,6 +239,17 @@ describe('sessions', () => {
     })
   }
 
+  test('a broker that stops does not count the deliveries of the sessions that it ends', async () => {
+    await using world = await start()
+    const ada = new Consumer(world, 'ada')
+    await world.add(['job'])
+    await ada.fetch({ 0: [] })
+    await world.until(world.broker().handOver())
+    ada.connection.abort()
+    await world.restart()
+    assert.equal(await new Consumer(world, 'ada').fetch({ 0: [] }), '0: 0-0#1')
+  })
+
   test('a member that reconnects keeps its locks, and its former connection no longer matters', async () => {
     await using world = await start()
     const [before, after] = [new Consumer(world, 'ada'), new Consumer(world, 'ada')]

@@ -13,6 +13,7 @@ import { accessRules } from '../access/api-permissions.ts'
 import type { Acquired, QueuePartition } from '../queues/leader-api.ts'
 import { partitionKey, type ShareSession, shareEpochs } from '../queues/share-sessions.ts'
 import { untilCalled } from '../queues/waits.ts'
+import { noRelays, ZoneView } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
@@ -135,17 +136,22 @@ async function fetch(
     answerMemory.charge(bytes)
     context.releases.push(() => answerMemory.release(bytes))
   }
-  if (bytes === 0 && !fetched.some(one => isLedElsewhere(one, context)))
+  const elsewhere = fetched.flatMap(one => ledElsewhere(one, context) ?? [])
+  const view = elsewhere.length === 0 ? null : ZoneView.of(context)
+  // The client must not be sent to a relay again.
+  if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
+    context.parts.relaying?.noteRack(context, noRelays)
+  if (bytes === 0 && elsewhere.length === 0)
     await pause(context, Math.min(errorPauseMs, untilMs - clock.monotonicMs()), signal)
   return fetched
 }
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-function isLedElsewhere({ error, topicId, partition }: Fetched, { parts: { storage } }: RequestContext): boolean {
-  if (error !== 'NOT_LEADER_OR_FOLLOWER') return false
-  const leader = storage.topicById(topicId)?.partitions[partition]?.leader ?? -1
-  return leader >= 0 && leader !== storage.nodeId
+/** The partition, if it was refused because another node leads it. */
+function ledElsewhere({ error, topicId, partition: index }: Fetched, { parts: { storage } }: RequestContext) {
+  const partition = error === 'NOT_LEADER_OR_FOLLOWER' ? storage.topicById(topicId)?.partitions[index] : undefined
+  return partition !== undefined && partition.leader >= 0 && partition.leader !== storage.nodeId ? partition : null
 }
 
 async function pause({ parts }: RequestContext, ms: number, signal: AbortSignal): Promise<void> {

@@ -92,6 +92,10 @@ export class LoadedQueues {
     return this.#host.memory.bytes
   }
 
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
   configOf(groupId: string): ShareGroupConfig {
     return groupConfigOf(this.#parts, groupId).share
   }

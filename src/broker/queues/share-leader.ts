@@ -65,6 +65,8 @@ export class ShareLeader implements LeaderQueues {
   }
 
   releaseMember({ groupId, memberId }: Member): void {
+    // A node that stops closes its clients' connections. That must not cost their records an attempt.
+    if (this.#queues.isStopping) return
     for (const queue of this.#queues.of(groupId)) {
       queue.core.releaseMember(memberId)
       queue.settle()

@@ -41,11 +41,14 @@ export interface Relaying {
   isAtFormerWriter(connection: ConnectionContext, partition: PartitionStore): boolean
   /** Null if none of the partitions is relayed. */
   read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null
-  /** A consumer is being sent to a relay because of its `client.rack`. */
+  /** A consumer is being sent to a relay because of its `client.rack`; or, with `noRelays`, to the writers. */
   noteRack(asker: ZonedAsker, rack: string): void
   /** The rack that `noteRack` was told for this client, on any node. */
   rackOf(asker: ZonedAsker): string | null
 }
+
+/** Noted in place of a rack for a share consumer. Relays do not pass ShareFetch on, so it must see the real leaders. */
+export const noRelays = ''
 
 const zoneKey = 'tidelog_zone='
 const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
@@ -78,6 +81,11 @@ export class ZoneView {
   static of(asker: ZonedAsker): ZoneView | null {
     const zone = zoneOf(asker)
     return zone === null ? null : new ZoneView(asker, zone)
+  }
+
+  /** As `of`, for responses that name leaders. Null also for a share consumer. */
+  static shownTo(asker: ZonedAsker): ZoneView | null {
+    return asker.parts.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
   }
 
   /**

@@ -3,7 +3,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
-import { type ZonedAsker, ZoneView } from './client-zone.ts'
+import { noRelays, type ZonedAsker, ZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
 
 /** Who asks, of which broker. */
@@ -77,9 +77,9 @@ export type PartitionFinder = (
 /** Tells where partitions are, as Metadata and DescribeTopicPartitions do; for the length of one request. */
 export function partitionDescriber(asker: ZonedAsker) {
   const { parts } = asker
-  const ownZone = ZoneView.of(asker)
+  const ownZone = ZoneView.shownTo(asker)
   const rack = ownZone === null ? (parts.relaying?.rackOf(asker) ?? null) : null
-  const view = rack === null ? ownZone : new ZoneView(asker, rack)
+  const view = rack === null || rack === noRelays ? ownZone : new ZoneView(asker, rack)
   const alive = new Set<number>()
   for (const { nodeId, isUp } of parts.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)

@@ -26,7 +26,7 @@ export class LeaderHints {
     if (partition === undefined) return null
     const { leader, leaderEpoch } = partition
     // A client that was sent to the writer would stay there, across zones.
-    const leaderId = ZoneView.of(this.#context)?.relayOf(partition) ?? leader
+    const leaderId = ZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader
     const node = nodeSeenBy(this.#context, leaderId)
     if (node !== null) this.#nodes.set(leaderId, node)
     return { currentLeader: { leaderId, leaderEpoch } }

@@ -61,6 +61,27 @@ describe('zones', () => {
     assert.equal(await leaderFor(`tidelog_zone=${zone}`), writer)
   })
 
+  it('name the writer to a client from its first ShareFetch on, and still relay its records', async () => {
+    using at = await site()
+    const { ground, run, writer, relay, zone, client, produce, leaderFor } = at
+    const topicId = run.engines[0]!.topicByName('t')!.id
+    const fetching = client.send(relay, apis.shareFetch, 2, {
+      ...{ groupId: 'g', memberId: 'm', shareSessionEpoch: 0, forgottenTopicsData: [] },
+      ...{ maxWaitMs: 0, minBytes: 1, maxRecords: 1, batchSize: 1 },
+      topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
+    })
+    const refused = (await ground.finish(fetching))?.responses[0]?.partitions[0]
+    assert.deepEqual(
+      [refused?.errorCode, refused?.currentLeader.leaderId],
+      [kafkaErrors.NOT_LEADER_OR_FOLLOWER, writer],
+    )
+    await run.pass(100)
+    assert.equal(await leaderFor(`app,tidelog_zone=${zone}`), writer)
+    assert.equal(await leaderFor(`other,tidelog_zone=${zone}`), relay)
+    const produced = await ground.finish(produce(-1, 'small', 't'))
+    assert.equal(produced?.responses[0]?.partitionResponses[0]?.errorCode, 0)
+  })
+
   it('serve mixed requests, acks=0, long polls and deletions at the relay', async () => {
     using at = await site()
     const { ground, relay, client, produce, fetch } = at
