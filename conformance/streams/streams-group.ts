@@ -3,7 +3,7 @@
  * assigns active and standby tasks. Instances and the broker are killed while records flow, and every count must come out once.
  */
 import { join } from 'node:path'
-import { apis, streamsApis } from '../../src/wire/api-keys.ts'
+import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
@@ -29,8 +29,7 @@ const groupConfigs = {
 
 export async function countInStreamsGroup(context: CheckContext, args: readonly string[]): Promise<void> {
   const { broker, bootstrap } = context
-  if (!(await serves(broker, streamsApis.streamsGroupHeartbeat)))
-    throw new Unsupported('the broker has no streams groups')
+  if (!(await serves(broker, apis.streamsGroupHeartbeat))) throw new Unsupported('the broker has no streams groups')
   const group = context.unique('streams-group')
   const feed = await Feed.open(context, group)
   await configure(context, group)
@@ -140,6 +139,6 @@ function lastAnswerOf(program: JavaProgram): string {
 async function describe({ broker }: CheckContext, groupId: string) {
   await using client = await connectToCoordinator(broker, groupId)
   if (client === null) return null
-  const { groups } = await client.call(streamsApis.streamsGroupDescribe, 0, { groupIds: [groupId] })
+  const { groups } = await client.call(apis.streamsGroupDescribe, 0, { groupIds: [groupId] })
   return groups[0]?.errorCode === 0 ? groups[0] : null
 }

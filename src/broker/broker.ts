@@ -96,6 +96,8 @@ import { shareAcknowledge } from './handlers/share-acknowledge.ts'
 import { shareFetch } from './handlers/share-fetch.ts'
 import { shareGroupDescribe } from './handlers/share-group-describe.ts'
 import { shareGroupHeartbeat } from './handlers/share-group-heartbeat.ts'
+import { streamsGroupDescribe } from './handlers/streams-group-describe.ts'
+import { streamsGroupHeartbeat } from './handlers/streams-group-heartbeat.ts'
 import { syncGroup } from './handlers/sync-group.ts'
 import { txnOffsetCommit } from './handlers/txn-offset-commit.ts'
 import { unregisterBroker } from './handlers/unregister-broker.ts'
@@ -157,6 +159,8 @@ export const handlers: readonly Handler[] = [
   offsetDelete,
   consumerGroupHeartbeat,
   consumerGroupDescribe,
+  streamsGroupHeartbeat,
+  streamsGroupDescribe,
   describeConfigs,
   alterConfigs,
   incrementalAlterConfigs,

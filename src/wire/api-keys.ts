@@ -134,11 +134,6 @@ export const transactionApis = {
   describeTransactions: api('DescribeTransactions', describeTransactionsRequest, describeTransactionsResponse),
 } as const
 
-export const streamsApis = {
-  streamsGroupHeartbeat: api('StreamsGroupHeartbeat', streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
-  streamsGroupDescribe: api('StreamsGroupDescribe', streamsGroupDescribeRequest, streamsGroupDescribeResponse),
-} as const
-
 export const apis = {
   // librdkafka before 2.11.1 compresses only where Produce 0 is offered; versions 0-2 are refused when they come.
   produce: api('Produce', produceRequest, produceResponse, [0, 13]),
@@ -188,6 +183,8 @@ export const apis = {
     describeTopicPartitionsRequest,
     describeTopicPartitionsResponse,
   ),
+  streamsGroupHeartbeat: api('StreamsGroupHeartbeat', streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
+  streamsGroupDescribe: api('StreamsGroupDescribe', streamsGroupDescribeRequest, streamsGroupDescribeResponse),
   describeAcls: api('DescribeAcls', describeAclsRequest, describeAclsResponse),
   createAcls: api('CreateAcls', createAclsRequest, createAclsResponse),
   deleteAcls: api('DeleteAcls', deleteAclsRequest, deleteAclsResponse),

@@ -250,6 +250,8 @@ const saturating: { readonly [message: string]: readonly string[] } = {
   OffsetCommitRequest: ['CommittedOffset', 'RetentionTimeMs'],
   OffsetFetchResponse: ['CommittedOffset'],
   TxnOffsetCommitRequest: ['CommittedOffset'],
+  StreamsGroupHeartbeatRequest: ['Offset'],
+  StreamsGroupDescribeResponse: ['Offset'],
   ShareFetchRequest: ['FirstOffset', 'LastOffset'],
   ShareAcknowledgeRequest: ['FirstOffset', 'LastOffset'],
 }
@@ -341,6 +343,8 @@ const compared: readonly string[] = [
   'ShareGroupDescribe ccb903938b3f499e f6b74cdf434c0a61',
   'ShareFetch f28dde3f8f5a1280 abb81a793373bebc',
   'ShareAcknowledge 6f764f6e86f37755 ac258ec445e15873',
+  'StreamsGroupHeartbeat 08e7da9224c047f5 226539fe140dbf9f',
+  'StreamsGroupDescribe 81f152a200bf8df8 ee960f5ef1a8b7f2',
   'DescribeShareGroupOffsets 6dccbe67093ce386 f82e72969cf3ad8d',
   'AlterShareGroupOffsets 4d22cde2ce4b6377 0529c5184175d43f',
   'DeleteShareGroupOffsets 8b818530fc34049c eb3046e2c9a0a275',

@@ -61,6 +61,8 @@ const RANGES: Readonly<Record<string, string>> = {
   'ShareGroupDescribe(77)': '1',
   'ShareFetch(78)': '1 to 2',
   'ShareAcknowledge(79)': '1 to 2',
+  'StreamsGroupHeartbeat(88)': '0',
+  'StreamsGroupDescribe(89)': '0',
   'DescribeShareGroupOffsets(90)': '0 to 1',
   'AlterShareGroupOffsets(91)': '0',
   'DeleteShareGroupOffsets(92)': '0',

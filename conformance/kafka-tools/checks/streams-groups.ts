@@ -1,6 +1,6 @@
 /** kafka-streams-groups: a group with a member, what is refused while it lives, and its offsets and internal topics afterwards. */
 import { wordCount } from '../../../src/coordinator/groups/streams/testing/topologies.ts'
-import { apis, streamsApis } from '../../../src/wire/api-keys.ts'
+import { apis } from '../../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../../src/wire/kafka-errors.ts'
 import type { Draft } from '../../../src/wire/messages/schema.ts'
 import { eventually } from '../../../test/support/waiting.ts'
@@ -17,8 +17,7 @@ export const streamsGroups: Play = {
   name: 'kafka-streams-groups',
   limitMs: 120_000,
   async run(tools, { broker, unique }) {
-    if (!(await serves(broker, streamsApis.streamsGroupHeartbeat)))
-      throw new Unsupported('the broker has no streams groups')
+    if (!(await serves(broker, apis.streamsGroupHeartbeat))) throw new Unsupported('the broker has no streams groups')
     const group = unique('streams-tool')
     const topic = unique('streams-tool-input')
     await tools.ok('kafka-topics', ['--create', '--topic', topic, '--partitions', '1'])
@@ -27,8 +26,8 @@ export const streamsGroups: Play = {
     // The member is played here, which saves a JVM.
     await using client = await eventually(JOINED_MS, 'a coordinator', () => connectToCoordinator(broker, group))
     const member = { groupId: group, memberId: 'thread', memberEpoch: 0 }
-    const heartbeat = (more: Partial<Draft<typeof streamsApis.streamsGroupHeartbeat.request>>) =>
-      client.call(streamsApis.streamsGroupHeartbeat, 0, { ...member, ...more })
+    const heartbeat = (more: Partial<Draft<typeof apis.streamsGroupHeartbeat.request>>) =>
+      client.call(apis.streamsGroupHeartbeat, 0, { ...member, ...more })
     const join = { topology: wordCount(group, topic), processId: 'process', rebalanceTimeoutMs: 60_000 }
     const assigned = async () => {
       const { errorCode, memberEpoch, activeTasks } = await heartbeat(

@@ -71,6 +71,8 @@ test('who may do nothing is told so by every API with a rule', async () => {
       errorIn(await ask(apis.consumerGroupHeartbeat, 1, { ...member, memberEpoch: 1 })),
     consumerGroupDescribe: async () =>
       errorIn((await ask(apis.consumerGroupDescribe, 1, { groupIds: ['g'] })).groups[0]),
+    streamsGroupHeartbeat: async () => errorIn(await ask(apis.streamsGroupHeartbeat, 0, { ...member, memberEpoch: 1 })),
+    streamsGroupDescribe: async () => errorIn((await ask(apis.streamsGroupDescribe, 0, { groupIds: ['g'] })).groups[0]),
     describeConfigs: async () => {
       const resources = [{ resourceType: 2, resourceName: 'secret', configurationKeys: null }]
       return errorIn((await ask(apis.describeConfigs, 4, { resources })).results[0])

@@ -78,6 +78,8 @@ export const accessRules = {
   offsetDelete: groupRule('DELETE'),
   consumerGroupHeartbeat: groupRule('READ'),
   consumerGroupDescribe: groupRule('DESCRIBE'),
+  streamsGroupHeartbeat: groupRule('READ'),
+  streamsGroupDescribe: groupRule('DESCRIBE'),
   describeQuorum: clusterRule('DESCRIBE'),
   describeCluster: { open: 'Metadata tells every client the same' },
   describeProducers: topicRule('READ'),

@@ -75,6 +75,8 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [77, [1, 1]],
   [78, [1, 2]],
   [79, [1, 2]],
+  [88, [0, 0]],
+  [89, [0, 0]],
   [90, [0, 1]],
   [91, [0, 0]],
   [92, [0, 0]],

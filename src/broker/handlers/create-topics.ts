@@ -41,24 +41,29 @@ const partitionsPerRequestMax = 10_000
 export const createTopics = handler({
   api: apis.createTopics,
 
-  async handle(request: CreateTopicsRequest, context): Promise<CreateTopicsResponse> {
-    const check = new Checks(context, repeated(request.topics.map(({ name }) => name)))
-    const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
-    for (const asked of new Map(request.topics.map(topic => [topic.name, topic])).values()) {
-      const checked = check.topic(asked)
-      if (checked.error !== 'NONE') answers.push(refused(asked.name, checked))
-      else if (request.validateOnly) answers.push(made(checked.value, undefined, context))
-      else if (!mayChange(context, apis.createTopics, checked.value.partitions))
-        answers.push(refused(asked.name, tooManyChanges))
-      else answers.push(make(checked.value, request.timeoutMs, context))
-    }
-    return { topics: await Promise.all(answers) }
-  },
+  handle: createAskedTopics,
 
   failed: (request: CreateTopicsRequest, error): CreateTopicsResponse => ({
     topics: request.topics.map(({ name }) => ({ ...noDetails, name, errorCode: kafkaErrors[error] })),
   }),
 })
+
+export async function createAskedTopics(
+  request: CreateTopicsRequest,
+  context: RequestContext,
+): Promise<CreateTopicsResponse> {
+  const check = new Checks(context, repeated(request.topics.map(({ name }) => name)))
+  const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
+  for (const asked of new Map(request.topics.map(topic => [topic.name, topic])).values()) {
+    const checked = check.topic(asked)
+    if (checked.error !== 'NONE') answers.push(refused(asked.name, checked))
+    else if (request.validateOnly) answers.push(made(checked.value, undefined, context))
+    else if (!mayChange(context, apis.createTopics, checked.value.partitions))
+      answers.push(refused(asked.name, tooManyChanges))
+    else answers.push(make(checked.value, request.timeoutMs, context))
+  }
+  return { topics: await Promise.all(answers) }
+}
 
 async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
   const { clock, topicMaker } = context.parts

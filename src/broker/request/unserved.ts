@@ -13,20 +13,9 @@ const tooOld =
   "set the client's Kafka version to 2.1.0 or later (kafka_version in Telegraf, Config.Version in Sarama), or upgrade the client"
 const tooNew = "set the client's Kafka version to 4.3.0 or earlier, or let it negotiate versions"
 
-/** By API key: the first request of each kind of group that does not exist here. */
-const groupApis: ReadonlyMap<number, readonly [name: string, remedy: string]> = new Map([
-  [88, ['StreamsGroupHeartbeat', 'set group.protocol=classic']],
-])
-
 export function unservedApi(frame: Rope): UnservedRequest {
   const { apiKey } = peekRequest(frame)
-  const known = groupApis.get(apiKey)
-  if (known === undefined)
-    return new UnservedRequest(
-      `there is no API ${apiKey} here, which ${clientOf(frame)} asked for; see docs/clients.md`,
-    )
-  const [name, remedy] = known
-  return new UnservedRequest(`${clientOf(frame)} sent ${name}, which this broker does not serve; ${remedy}`)
+  return new UnservedRequest(`there is no API ${apiKey} here, which ${clientOf(frame)} asked for; see docs/clients.md`)
 }
 
 export function unservedVersion(frame: Rope, { name, versions: [min, max] }: Api): UnservedRequest {

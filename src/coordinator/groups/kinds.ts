@@ -5,11 +5,13 @@ import type { GroupRecord } from './model/group-record.ts'
 import type { GroupKind } from './model/membership.ts'
 import { decodeGroupRecord, decodeKindRecord } from './model/offsets-format.ts'
 import { shareKind } from './share/share-group.ts'
+import { streamsKind } from './streams/kind.ts'
 
 const groupKinds: readonly GroupKind[] = [
   // One line for each kind.
   consumerKind,
   shareKind,
+  streamsKind,
 ]
 
 const byRecordType = new Map(groupKinds.flatMap(kind => kind.recordTypes.map(type => [type, kind] as const)))

@@ -1,0 +1,52 @@
+/**
+ * StreamsGroupDescribe: streams groups, each with an outcome of its own, and once however often it is asked for. It needs DESCRIBE on the
+ * group and on the topics of its topology.
+ */
+import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import { type DescribedStreamsGroup, describe } from '../../coordinator/groups/streams/describe.ts'
+import { streamsKind } from '../../coordinator/groups/streams/kind.ts'
+import { topicsOf } from '../../coordinator/groups/streams/topology.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import type {
+  StreamsGroupDescribeRequest,
+  StreamsGroupDescribeResponse,
+} from '../../wire/messages/streams-group-describe.ts'
+import { accessRules, authorizedOperations, topicRules } from '../access/api-permissions.ts'
+import type { RequestContext } from '../request/context.ts'
+import { handler } from '../request/handler.ts'
+
+export const streamsGroupDescribe = handler({
+  api: apis.streamsGroupDescribe,
+
+  handle: async (request: StreamsGroupDescribeRequest, context): Promise<StreamsGroupDescribeResponse> => ({
+    groups: await Promise.all([...new Set(request.groupIds)].map(groupId => describeOne(groupId, request, context))),
+  }),
+
+  failed: (request: StreamsGroupDescribeRequest, error): StreamsGroupDescribeResponse => ({
+    groups: request.groupIds.map(groupId => refused(groupId, refusal(error))),
+  }),
+})
+
+async function describeOne(
+  groupId: string,
+  request: StreamsGroupDescribeRequest,
+  { principal, parts }: RequestContext,
+): Promise<DescribedStreamsGroup> {
+  const rule = accessRules.streamsGroupDescribe
+  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
+  if (groupId === '') return refused(groupId, refusal('INVALID_GROUP_ID'))
+  const group = await parts.groups.read(streamsKind, groupId, describe)
+  if (isRefused(group)) return refused(groupId, group)
+  const topics = topicsOf(group.topology?.subtopologies ?? [])
+  if (!topics.every(topic => parts.access.check(principal, topicRules.describe, topic))) {
+    const message = 'The group uses topics that the client is not authorized to describe.'
+    return refused(groupId, refusal(topicRules.describe.refusal, message))
+  }
+  if (!request.includeAuthorizedOperations) return group
+  return { ...group, authorizedOperations: authorizedOperations(parts.access, principal, 'group', groupId) }
+}
+
+function refused(groupId: string, { error, message }: Refused): DescribedStreamsGroup {
+  return { errorCode: kafkaErrors[error], errorMessage: message, groupId, members: [] }
+}

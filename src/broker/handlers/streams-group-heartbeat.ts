@@ -1,0 +1,118 @@
+/**
+ * StreamsGroupHeartbeat: the one request of a thread of a Kafka Streams application (KIP-1071). It needs READ on the group, and to join,
+ * DESCRIBE on the topics of the topology. Missing internal topics are created as if the member had sent CreateTopics.
+ */
+import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
+import { waitingIntervalMs } from '../../coordinator/groups/heartbeat/group.ts'
+import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
+import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
+import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import { type HeartbeatResult, heartbeat } from '../../coordinator/groups/streams/heartbeat.ts'
+import { streamsKind } from '../../coordinator/groups/streams/kind.ts'
+import type { StreamsGroup } from '../../coordinator/groups/streams/protocol.ts'
+import { topologyBytes } from '../../coordinator/groups/streams/records.ts'
+import { heartbeatRefusal } from '../../coordinator/groups/streams/request-checks.ts'
+import { type InternalTopic, topicsOf } from '../../coordinator/groups/streams/topology.ts'
+import { listed } from '../../coordinator/groups/streams/topology-layout.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import {
+  type StreamsGroupHeartbeatRequest,
+  type StreamsGroupHeartbeatResponse,
+  streamsStatusCodes,
+} from '../../wire/messages/streams-group-heartbeat.ts'
+import { accessRules, topicRules } from '../access/api-permissions.ts'
+import type { RequestContext } from '../request/context.ts'
+import { handler } from '../request/handler.ts'
+import { createAskedTopics } from './create-topics.ts'
+
+export const streamsGroupHeartbeat = handler({
+  api: apis.streamsGroupHeartbeat,
+
+  topicsOf: ({ topology }: StreamsGroupHeartbeatRequest) =>
+    (topology?.subtopologies ?? []).flatMap(({ sourceTopics }) => sourceTopics.map(name => ({ name }))),
+
+  async handle(request: StreamsGroupHeartbeatRequest, context): Promise<StreamsGroupHeartbeatResponse> {
+    const result = refusalOf(request, context) ?? (await ask(request, context))
+    if (isRefused(result)) return refused(result)
+    const { response, statuses, missingTopics } = result
+    const failures = missingTopics.length === 0 ? [] : await create(missingTopics, context)
+    const failed = failures.length === 0 ? '' : `; creation failed: ${listed(failures)}`
+    return {
+      ...response,
+      ...(missingTopics.length > 0 && failures.length === 0 ? { heartbeatIntervalMs: waitingIntervalMs } : {}),
+      errorCode: kafkaErrors.NONE,
+      status: statuses.map(({ code, detail }) => ({
+        statusCode: streamsStatusCodes[code],
+        statusDetail: code === 'MISSING_INTERNAL_TOPICS' ? detail + failed : detail,
+      })),
+    }
+  },
+
+  failed: (_request, error): StreamsGroupHeartbeatResponse => refused(refusal(error)),
+})
+
+function refusalOf(request: StreamsGroupHeartbeatRequest, { principal, parts }: RequestContext): Refused | null {
+  const { groupId, topology } = request
+  const rule = accessRules.streamsGroupHeartbeat
+  if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
+  if (isInternalGroup(groupId)) return refusal('INVALID_REQUEST', 'The group belongs to the broker.')
+  const invalid = heartbeatRefusal(request)
+  if (invalid !== null) return invalid
+  const topics = topicsOf(topology?.subtopologies ?? [])
+  for (const topic of topics) {
+    const problem = isInternalTopic(topic) ? `A topology must not use the topic ${topic}.` : topicNameProblem(topic)
+    if (problem !== null) return refusal('STREAMS_INVALID_TOPOLOGY', problem)
+  }
+  const mayDescribe = topics.every(topic => parts.access.check(principal, topicRules.describe, topic))
+  return mayDescribe ? null : refusal(topicRules.describe.refusal)
+}
+
+async function ask(
+  request: StreamsGroupHeartbeatRequest,
+  { parts, clientId, connection }: RequestContext,
+): Promise<HeartbeatResult | Refused> {
+  const { groupId, memberEpoch } = request
+  const joins = memberEpoch === joinEpoch
+  const groupConfigs = groupConfigsOf(parts.storage)
+  // A join that is refused anyway must not raise the feature level, which rules out a downgrade.
+  if (joins && !groupConfigs.hasLevel && (await parts.groups.describe(groupId)).members.length === 0) {
+    const withoutLevel = await groupConfigs.requireLevel()
+    if (withoutLevel !== null) return withoutLevel
+  }
+  const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
+  return parts.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
+    groupId,
+    creates: joins && groupConfigs.hasLevel,
+    bytes: addedBytes(request),
+    run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
+  })
+}
+
+/** 0 for the usual heartbeat, so that members stay when the coordinator has no memory for more. */
+function addedBytes({ topology, processId, rackId, userEndpoint, clientTags }: StreamsGroupHeartbeatRequest): number {
+  const texts = [processId, rackId, userEndpoint?.host, ...(clientTags ?? []).flatMap(({ key, value }) => [key, value])]
+  return texts.reduce((sum, text) => sum + (text?.length ?? 0), topology === null ? 0 : topologyBytes(topology))
+}
+
+/** Returns each topic that could not be created, with the reason. The next heartbeat tries again. */
+async function create(missing: readonly InternalTopic[], context: RequestContext): Promise<string[]> {
+  const topics = missing.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
+    name,
+    numPartitions: partitions,
+    replicationFactor: replicationFactor === 0 ? -1 : replicationFactor,
+    assignments: [],
+    configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
+  }))
+  // In its last version, CreateTopics is refused beyond the quota of partition changes.
+  const asked = { ...context, version: apis.createTopics.versions[1] }
+  const response = await createAskedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
+  return response.topics
+    .filter(({ errorCode }) => errorCode !== kafkaErrors.NONE && errorCode !== kafkaErrors.TOPIC_ALREADY_EXISTS)
+    .map(({ name, errorMessage }) => `${name} (${errorMessage?.slice(0, 500)})`)
+}
+
+function refused({ error, message }: Refused): StreamsGroupHeartbeatResponse {
+  return { errorCode: kafkaErrors[error], errorMessage: message }
+}
