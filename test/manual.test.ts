@@ -110,6 +110,7 @@ describe('the manual names only what exists', () => {
     const ofBroker = new Set(brokerConfigNames())
     /** Client configs, and names that only look like configs. */
     const others = new Set([
+      'application.id',
       'auto.offset.reset',
       'batch.size',
       'bootstrap.servers',
@@ -126,6 +127,7 @@ describe('the manual names only what exists', () => {
       'max.partition.fetch.bytes',
       'max.poll.interval.ms',
       'max.request.size',
+      'replication.factor',
       'sasl.mechanism',
       'sasl.password',
       'sasl.username',
