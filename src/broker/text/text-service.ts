@@ -63,7 +63,7 @@ export class TextDoor {
    * A `PUT` has its place in the topic when this returns; so those of one client may be under way side by side. Everything else
    * waits for what its client asked before. `client` is the broker as the client may use it. `signal` ends the wait of a `TAKE`.
    */
-  async run(command: TextCommand, client = this.#parts.door, signal = never): Promise<TextReply> {
+  async run(command: TextCommand, client = this.#parts.door, signal: AbortSignal = never): Promise<TextReply> {
     const bytes = 'payload' in command ? 'producer_byte_rate' : 'consumer_byte_rate'
     // A lock must not run out while its acknowledgement waits for the bytes that were taken.
     const quiet = client.quiet(command.do === 'acknowledge' ? ['request_percentage'] : ['request_percentage', bytes])
