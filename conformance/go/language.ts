@@ -8,7 +8,7 @@ import type { AgentProgram, Folders, Language } from '../harness/language.ts'
 const GO_MINOR_MIN = 26
 
 const clients = [
-  { client: 'franz-go', version: '1.22.2' },
+  { client: 'franz-go', version: '1.22.4' },
   { client: 'sarama', version: '1.61.1' },
 ] as const
 
