@@ -82,6 +82,7 @@ async function main(): Promise<number> {
     names: folders,
     withinMs: flags.within === undefined ? null : flags.within * 60_000,
     only: flags.only,
+    isComplete: flags.readme === true,
     clients: flags.client,
     isOnePerLanguage: flags.stateless === true,
     rebalances: flags.rebalances,

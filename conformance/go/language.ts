@@ -8,8 +8,8 @@ import type { AgentProgram, Folders, Language } from '../harness/language.ts'
 const GO_MINOR_MIN = 26
 
 const clients = [
-  { client: 'franz-go', version: '1.22.4' },
-  { client: 'sarama', version: '1.61.1' },
+  { client: 'franz-go', version: '1.22.4', speaks: ['consumer', 'share'] },
+  { client: 'sarama', version: '1.61.1', speaks: [] },
 ] as const
 
 export const language: Language = {
@@ -41,10 +41,9 @@ export const language: Language = {
   agents: folders => clients.map(each => agent(folders, each)),
 }
 
-const agent = (folders: Folders, { client, version }: (typeof clients)[number]): AgentProgram => ({
-  client,
-  version,
-  command: [program(folders, client)],
+const agent = (folders: Folders, each: (typeof clients)[number]): AgentProgram => ({
+  ...each,
+  command: [program(folders, each.client)],
 })
 
 const program = ({ cache }: Folders, client: string): string => join(cache, client)

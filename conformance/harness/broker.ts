@@ -19,8 +19,10 @@ export interface Broker extends AsyncDisposable {
   readonly port: number
   /** Where its files are; null where that is not known. */
   readonly dataDir: string | null
-  /** SIGKILL, and a new start on the same files and port; null where that is not ours to do. */
-  readonly restart: (() => Promise<void>) | null
+  /**
+   * SIGKILL, and a new start on the same files and port; null where that is not ours to do. In a cluster, `port` selects the node.
+   */
+  readonly restart: ((port?: number) => Promise<void>) | null
   /** What is wrong with it since it was last asked: silence, or errors in its log. Null where nothing is. */
   readonly complaint: () => Promise<string | null>
 }
@@ -38,6 +40,11 @@ interface ApacheKafka {
 /** Scenarios wait for compaction, and for the sessions of killed members to end. */
 const set = {
   'log.cleaner.backoff.ms': '200',
+  'group.consumer.min.session.timeout.ms': '6000',
+  'group.consumer.min.heartbeat.interval.ms': '500',
+  'group.share.min.session.timeout.ms': '6000',
+  'group.share.min.heartbeat.interval.ms': '500',
+  'group.share.min.record.lock.duration.ms': '1000',
   'group.streams.min.session.timeout.ms': '6000',
   'group.streams.min.heartbeat.interval.ms': '500',
 }
@@ -85,7 +92,7 @@ export async function startTidelog(): Promise<Broker> {
 const statelessSet = { ...set, 'tidelog.store.ack.ms': 10 }
 
 /**
- * Three nodes, of which clients are told one. A restart ends that one, while the others go on. A stateless node loses its data directory
+ * Three nodes, of which clients are told one. A restart ends that one or a chosen one, while the others go on. A stateless node loses its data directory
  * at a restart, and at every second one all three do.
  */
 export async function startTidelogCluster({ isStateless = false } = {}): Promise<Broker> {
@@ -97,8 +104,9 @@ export async function startTidelogCluster({ isStateless = false } = {}): Promise
   let told = 0
   let restarting = Promise.resolve()
   let restarts = 0
-  const restart = async () => {
-    const nodes = isStateless && ++restarts % 2 === 0 ? cluster.nodes : [first]
+  const restart = async (at: number) => {
+    const nodes = isStateless && ++restarts % 2 === 0 ? cluster.nodes : cluster.nodes.filter(node => node.port === at)
+    if (nodes.length === 0) throw new Error(`no node listens on port ${at}`)
     await Promise.all(nodes.map(node => node.kill()))
     if (isStateless) for (const { options } of nodes) await rm(options.dataDir, { recursive: true })
     await Promise.all(nodes.map(node => node.start()))
@@ -111,8 +119,8 @@ export async function startTidelogCluster({ isStateless = false } = {}): Promise
     host: '127.0.0.1',
     port,
     dataDir: null,
-    restart: () => {
-      restarting = restarting.catch(() => undefined).then(restart)
+    restart: (at = port) => {
+      restarting = restarting.catch(() => undefined).then(() => restart(at))
       return restarting
     },
     complaint: async () => {

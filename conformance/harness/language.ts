@@ -4,6 +4,7 @@
  *     tools, missing → prepare → agents, each started as often as scenarios need it → checks of its own
  */
 import type { Broker } from './broker.ts'
+import type { NewProtocol } from './protocol.ts'
 
 export interface Language {
   /** As the table shows it, `Java`. The command line takes the folder's name. */
@@ -45,6 +46,8 @@ export interface AgentProgram {
   readonly version: string | null
   /** Left out where the time is short, unless it is asked for by name: another client of its language runs there. */
   readonly isUnhurried?: true
+  /** The harness asks an agent only for the new group protocols that are listed here. */
+  readonly speaks?: readonly NewProtocol[]
   readonly command: readonly [string, ...string[]]
   readonly cwd?: string
   readonly env?: Readonly<Record<string, string>>

@@ -8,6 +8,19 @@ export type Codec = (typeof codecs)[number]
 
 export type Assignor = 'range' | 'roundrobin' | 'cooperative-sticky'
 
+/** The assignors of the broker, for members that use the consumer protocol. */
+export type RemoteAssignor = 'uniform' | 'range'
+
+/** The group protocols besides the classic one, named like the types of their groups: KIP-848 and KIP-932. */
+export type NewProtocol = 'consumer' | 'share'
+
+/** How a member gets its partitions. */
+export type Membership =
+  | { readonly protocol?: 'classic'; readonly assignor: Assignor }
+  | { readonly protocol: 'consumer'; readonly assignor: RemoteAssignor; readonly pattern?: string }
+
+export type AcknowledgementType = 'accept' | 'release' | 'reject' | 'renew'
+
 export interface ProduceRecord {
   readonly partition: number
   readonly key?: string | null
@@ -30,6 +43,19 @@ export interface ReceivedRecord {
   readonly partition: number
   readonly offset: number
   readonly value: string | null
+}
+
+export interface SharedRecord {
+  readonly partition: number
+  readonly offset: number
+  readonly value: string | null
+  readonly deliveryCount: number
+}
+
+export interface Acknowledgement {
+  readonly partition: number
+  readonly offset: number
+  readonly type: AcknowledgementType
 }
 
 /** Of a broker that takes TLS and asks who comes. */
@@ -113,17 +139,18 @@ export interface Verbs {
       readonly from: string
       readonly to: string
       readonly timeoutMs: number
+      readonly protocol?: 'classic' | 'consumer'
     },
     { transformed: number },
   ]
   join: [
-    OfGroup & {
-      readonly topics: readonly string[]
-      readonly sessionTimeoutMs: number
-      readonly instanceId?: string
-      readonly assignor: Assignor
-      readonly commit: boolean
-    },
+    OfGroup &
+      Membership & {
+        readonly topics: readonly string[]
+        readonly sessionTimeoutMs: number
+        readonly instanceId?: string
+        readonly commit: boolean
+      },
     { member: string },
   ]
   assignment: [OfMember, { partitions: string[]; rebalances: number }]
@@ -135,6 +162,13 @@ export interface Verbs {
   describeGroup: [OfGroup, { state: string; members: number }]
   listGroups: [Empty, { groups: string[] }]
   deleteGroup: [OfGroup, Empty]
+  shareJoin: [OfGroup & { readonly topic: string; readonly recordsMax?: number }, { member: string }]
+  sharePoll: [OfMember & { readonly timeoutMs: number }, { records: SharedRecord[] }]
+  shareAcknowledge: [
+    OfMember & { readonly acknowledgements: readonly Acknowledgement[] },
+    { failures: { partition: number; code: string }[] },
+  ]
+  shareLeave: [OfMember, Empty]
 }
 
 export type Verb = keyof Verbs
@@ -172,6 +206,10 @@ const promised: { readonly [V in Verb]: { readonly [F in keyof Ok<V>]-?: FieldTy
   describeGroup: { state: 'string', members: 'number' },
   listGroups: { groups: 'array' },
   deleteGroup: {},
+  shareJoin: { member: 'string' },
+  sharePoll: { records: 'array' },
+  shareAcknowledge: { failures: 'array' },
+  shareLeave: {},
 }
 
 export type Answer =

@@ -27,6 +27,8 @@ export interface RunOptions {
   readonly helper: Prepared
   /** Only scenarios whose name contains one of these; all when empty. */
   readonly only: readonly string[]
+  /** Whether an empty `only` includes the scenarios that otherwise run only by name. */
+  readonly isComplete?: boolean
   /** Only these clients, by name; all when empty. */
   readonly clients: readonly string[]
   /** Where none is named, only the first client of each language. */
@@ -47,7 +49,9 @@ const mixedLimitMs = 10 * 60_000
 
 export async function runAll(options: RunOptions): Promise<Results> {
   const { broker, languages } = options
-  const columns = scenarios.filter(({ name }) => isWanted(options, name))
+  const columns = scenarios
+    .filter(({ name }) => isWanted(options, name))
+    .filter(({ isOnlyByName }) => !isOnlyByName || options.only.length > 0 || options.isComplete)
   const rows: Row[] = []
   const found = await meetAll(options, rows)
   const run = await writeAll({ broker, clients: found, helper: await helperOf(options) }, columns)
@@ -146,6 +150,7 @@ async function playAll(
   const { program, version, language } = client
   await using stage = new Stage(run, client)
   for (const scenario of wanted) {
+    if (scenario.needs !== undefined && !program.speaks?.includes(scenario.needs)) continue
     const startMs = performance.now()
     const outcome = asExpected(await play(stage, scenario, untilMs), run, client, scenario.name)
     outcomes.set(scenario.name, outcome)

@@ -5,7 +5,7 @@
 import { Agent, Unsupported } from './agent.ts'
 import { type Broker, bootstrapOf } from './broker.ts'
 import type { AgentProgram } from './language.ts'
-import type { Codec, Security } from './protocol.ts'
+import type { Codec, NewProtocol, Security } from './protocol.ts'
 
 /** One client library in one version: a row of the table. */
 export interface Client {
@@ -23,6 +23,10 @@ export interface Scenario {
   /** What it shows, in a sentence for the table's legend. */
   readonly about: string
   readonly limitMs: number
+  /** Only clients that speak this protocol run the scenario. */
+  readonly needs?: NewProtocol
+  /** It runs only when `--only` selects it, or when the table of the manual is written. */
+  readonly isOnlyByName?: true
   readonly run: (stage: Stage) => Promise<void>
 }
 

@@ -28,7 +28,7 @@ export interface Extra {
 
 export interface Results {
   readonly broker: string
-  readonly columns: readonly { readonly name: string; readonly about: string }[]
+  readonly columns: readonly { readonly name: string; readonly about: string; readonly needs?: string }[]
   readonly rows: readonly Row[]
   readonly extras: readonly Extra[]
   /** Languages that did not run, each with its reason. */
@@ -44,8 +44,12 @@ export interface LeftOut {
 
 export function markdownOf(results: Results): string {
   const notes = new Notes()
+  const common = results.columns.filter(({ needs }) => needs === undefined)
+  const newer = results.columns.filter(({ needs }) => needs !== undefined)
+  const speakers = results.rows.filter(({ outcomes }) => newer.some(({ name }) => outcomes.has(name)))
   const parts = [
-    clientTable(results, notes),
+    clientTable(`Against ${results.broker}:`, results.rows, common, notes),
+    clientTable(`The new group protocols, with the clients that speak them:`, speakers, newer, notes),
     extraTable(results.extras, notes),
     '✓ means passed, and – means that the client lacks the feature. The notes list skipped steps and known differences:',
     notes.list(),
@@ -71,16 +75,18 @@ export function differencesOf({ rows, extras, leftOut }: Results): string[] {
   return [...differing, ...failed]
 }
 
-function clientTable({ broker, columns, rows }: Results, notes: Notes): string {
-  if (rows.length === 0) return ''
+function clientTable(title: string, rows: readonly Row[], columns: Results['columns'], notes: Notes): string {
+  if (rows.length === 0 || columns.length === 0) return ''
   const head = ['client', ...columns.map(({ name }) => name)]
   const body = rows.map(({ client, version, outcomes }) => [
     `${client} ${version}`,
-    ...columns.map(({ name }) => notes.cell(outcomes.get(name), client)),
+    ...columns.map(({ name, needs }) =>
+      needs === undefined || outcomes.has(name) ? notes.cell(outcomes.get(name), client) : '–',
+    ),
   ])
   const legend = columns.map(({ name, about }) => `- **${name}**: ${about}`)
   const about = ['<details><summary>What each column tests</summary>', '', ...legend, '', '</details>']
-  return [`Against ${broker}:`, '', ...tableLines(head, body), '', ...about].join('\n')
+  return [title, '', ...tableLines(head, body), '', ...about].join('\n')
 }
 
 function extraTable(extras: readonly Extra[], notes: Notes): string {

@@ -6,7 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type BaseOptions,
   type Consumer,
+  type ConsumerGroupOptions,
   cooperativeStickyAssigner,
+  type GroupOptions,
   type GroupPartitionsAssigner,
   type Message,
   type MessagesStream,
@@ -14,7 +16,7 @@ import {
 } from '@platformatic/kafka'
 import type { Assignor, Fields, Ok, ReceivedRecord } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
-import { CodedError } from './serve.ts'
+import { CannotDo, CodedError } from './serve.ts'
 
 const rebalanceTimeoutMs = 10_000
 const heartbeatMsMax = 500
@@ -42,6 +44,23 @@ const assigners: { readonly [A in Assignor]: GroupPartitionsAssigner } = {
   range: rangeAssigner,
   roundrobin: roundRobinAssigner,
   'cooperative-sticky': cooperativeStickyAssigner,
+}
+
+function groupOptionsOf(fields: Fields<'join'>): GroupOptions | ConsumerGroupOptions {
+  if (fields.protocol === 'consumer') {
+    if (fields.pattern != null) throw new CannotDo('@platformatic/kafka cannot subscribe to a pattern')
+    if (fields.instanceId != null)
+      throw new CannotDo('@platformatic/kafka always leaves with epoch -1, which ends a static membership')
+    return { groupProtocol: 'consumer', groupRemoteAssignor: fields.assignor, rebalanceTimeout: rebalanceTimeoutMs }
+  }
+  const { sessionTimeoutMs, assignor } = fields
+  return {
+    sessionTimeout: sessionTimeoutMs,
+    rebalanceTimeout: Math.max(rebalanceTimeoutMs, sessionTimeoutMs),
+    heartbeatInterval: Math.min(heartbeatMsMax, Math.floor(sessionTimeoutMs / 3)),
+    protocols: [{ name: assignor, version: 1 }],
+    partitionAssigner: assigners[assignor],
+  }
 }
 
 interface Position {
@@ -72,19 +91,15 @@ export class Member {
   readonly #uncommitted = new Map<string, Position>()
 
   private constructor(base: BaseOptions, fields: Fields<'join'>) {
-    const { group, topics, sessionTimeoutMs, instanceId, assignor, commit } = fields
+    const { group, topics, instanceId, commit } = fields
     this.#topics = [...topics]
     this.#commit = commit
     this.#consumer = heardConsumer({
       ...base,
       groupId: group,
       autocommit: false,
-      sessionTimeout: sessionTimeoutMs,
-      rebalanceTimeout: Math.max(rebalanceTimeoutMs, sessionTimeoutMs),
-      heartbeatInterval: Math.min(heartbeatMsMax, Math.floor(sessionTimeoutMs / 3)),
       maxWaitTime: 200,
-      protocols: [{ name: assignor, version: 1 }],
-      partitionAssigner: assigners[assignor],
+      ...groupOptionsOf(fields),
       ...(instanceId == null ? {} : { groupInstanceId: instanceId }),
     })
     this.#consumer.on('consumer:group:join', () => {
@@ -92,7 +107,8 @@ export class Member {
       this.#isBetween = false
     })
     this.#consumer.on('consumer:group:rebalance', () => {
-      this.#isBetween = true
+      // With the consumer protocol a member keeps its other partitions, and does not join again.
+      this.#isBetween = fields.protocol !== 'consumer'
     })
   }
 

@@ -39,7 +39,7 @@ export async function transform(base: BaseOptions, asked: Fields<'transform'>): 
 
 async function transformSome(
   base: BaseOptions,
-  { transactionalId, group, from, to }: Fields<'transform'>,
+  { transactionalId, group, from, to, protocol }: Fields<'transform'>,
   untilMs: number,
   done: () => void,
 ): Promise<void> {
@@ -48,8 +48,7 @@ async function transformSome(
     ...base,
     groupId: group,
     autocommit: false,
-    sessionTimeout: sessionMs,
-    heartbeatInterval: 500,
+    ...(protocol === 'consumer' ? { groupProtocol: protocol } : { sessionTimeout: sessionMs, heartbeatInterval: 500 }),
     maxWaitTime: 200,
     isolationLevel: FetchIsolationLevels.READ_COMMITTED,
   })

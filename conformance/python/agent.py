@@ -66,6 +66,8 @@ class Joining:
     instance_id: str | None
     assignor: str
     commit: bool
+    protocol: str
+    pattern: str | None
 
     @property
     def heartbeat_ms(self) -> int:
@@ -294,7 +296,7 @@ class Client:
     def end_transaction(self, commit: bool) -> None:
         raise NotImplementedError
 
-    def transform(self, transactional_id: str, group: str, source: str, to: str, until: float) -> int:
+    def transform(self, transactional_id: str, group: str, protocol: str, source: str, to: str, until: float) -> int:
         """Reads, writes and commits offsets in transactions until that time or its first failure."""
         raise NotImplementedError
 
@@ -505,10 +507,11 @@ class Session:
 
     def transform(self, transactionalId: str, group: str, to: str, timeoutMs: int, **ask: Any) -> dict[str, Any]:
         until = time.monotonic() + timeoutMs / 1000
+        protocol = ask.get("protocol") or "classic"
         transformed = 0
         while time.monotonic() < until:
             try:
-                transformed += self._client.transform(transactionalId, group, ask["from"], to, until)
+                transformed += self._client.transform(transactionalId, group, protocol, ask["from"], to, until)
             except Exception:
                 # Fenced, or the outcome is unknown: another producer and consumer begin at what is committed.
                 complain()
@@ -538,8 +541,11 @@ class Session:
         assignor: str,
         commit: bool,
         instanceId: str | None = None,
+        protocol: str = "classic",
+        pattern: str | None = None,
     ) -> dict[str, Any]:
-        member = self._client.join(Joining(group, topics, sessionTimeoutMs, instanceId, assignor, commit))
+        how = Joining(group, topics, sessionTimeoutMs, instanceId, assignor, commit, protocol, pattern)
+        member = self._client.join(how)
         name = f"member-{len(self._members) + 1}"
         self._members[name] = member
         member.start()
@@ -672,9 +678,9 @@ def answer(session: Session, line: str) -> dict[str, Any]:
         return {"id": number, "error": {"code": "REQUEST_TIMED_OUT", "message": message}}
 
 
-def serve(client: Client) -> None:
+def serve(client: Client, session_type: type[Session] = Session) -> None:
     """Answers one request after the other until standard input ends; then members leave, in time."""
-    session = Session(client)
+    session = session_type(client)
     # Libraries may print: their words go where they are no answers.
     answers, sys.stdout = sys.stdout, sys.stderr
     for line in sys.stdin:

@@ -340,7 +340,7 @@ class Aiokafka(Client):
             raise Failure("CLIENT", "there is no transactional producer")
         return self._transactional
 
-    def transform(self, transactional_id: str, group: str, source: str, to: str, until: float) -> int:
+    def transform(self, transactional_id: str, group: str, protocol: str, source: str, to: str, until: float) -> int:
         transformed = 0
 
         async def transform_some(consumer: AIOKafkaConsumer, producer: AIOKafkaProducer) -> None:

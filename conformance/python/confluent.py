@@ -40,6 +40,7 @@ from agent import (
     ignoring_failure,
     serve,
 )
+from confluent_share import ShareSession
 from errors import Failure, name_of
 
 ADMIN_SECONDS = 15.0
@@ -294,13 +295,14 @@ class Confluent(Client):
         end(VERB_SECONDS - 1)
         self._transaction_open = False
 
-    def transform(self, transactional_id: str, group: str, source: str, to: str, until: float) -> int:
+    def transform(self, transactional_id: str, group: str, protocol: str, source: str, to: str, until: float) -> int:
         producer = self._transactional(transactional_id, TRANSACTION_MS)
+        classic = {"session_timeout_ms": TRANSFORM_SESSION_MS, "heartbeat_interval_ms": 500}
         consumer = confluent_kafka.Consumer(
             self.config(
                 group_id=group,
-                session_timeout_ms=TRANSFORM_SESSION_MS,
-                heartbeat_interval_ms=500,
+                group_protocol=protocol,
+                **(classic if protocol == "classic" else {}),
                 enable_auto_commit=False,
                 auto_offset_reset="earliest",
                 isolation_level="read_committed",
@@ -410,24 +412,28 @@ class ConfluentMember(Member):
 
     def open(self) -> None:
         how = self.how
+        classic = {
+            "session_timeout_ms": how.session_ms,
+            "heartbeat_interval_ms": how.heartbeat_ms,
+            "partition_assignment_strategy": how.assignor,
+        }
         config = self._client.config(
             group_id=how.group,
-            group_protocol="classic",
-            session_timeout_ms=how.session_ms,
-            heartbeat_interval_ms=how.heartbeat_ms,
+            group_protocol=how.protocol,
+            **(classic if how.protocol == "classic" else {"group_remote_assignor": how.assignor}),
             # librdkafka insists that it is not below the session's.
             max_poll_interval_ms=max(REBALANCE_MS, how.session_ms),
-            partition_assignment_strategy=how.assignor,
             auto_offset_reset="earliest",
             enable_auto_commit=False,
         )
         if how.instance_id is not None:
             config["group.instance.id"] = how.instance_id
         self._consumer = confluent_kafka.Consumer(config)
-        self._consumer.subscribe(how.topics, on_assign=self._assigned, on_revoke=self._gone, on_lost=self._gone)
+        topics = how.topics if how.pattern is None else [f"^{how.pattern}"]
+        self._consumer.subscribe(topics, on_assign=self._assigned, on_revoke=self._gone, on_lost=self._gone)
 
     def _assigned(self, _consumer: confluent_kafka.Consumer, partitions: list[TopicPartition]) -> None:
-        is_incremental = self.how.assignor == "cooperative-sticky"
+        is_incremental = self.how.protocol == "consumer" or self.how.assignor == "cooperative-sticky"
         self.inbox.assigned([(each.topic, each.partition) for each in partitions], also=is_incremental)
 
     def _gone(self, _consumer: confluent_kafka.Consumer, partitions: list[TopicPartition]) -> None:
@@ -458,4 +464,4 @@ class ConfluentMember(Member):
 
 
 if __name__ == "__main__":
-    serve(Confluent())
+    serve(Confluent(), ShareSession)

@@ -278,7 +278,7 @@ class KafkaPython(Client):
         producer.commit_transaction() if commit else producer.abort_transaction()
         self._transaction_open = False
 
-    def transform(self, transactional_id: str, group: str, source: str, to: str, until: float) -> int:
+    def transform(self, transactional_id: str, group: str, protocol: str, source: str, to: str, until: float) -> int:
         producer = self._transactional(transactional_id, TRANSACTION_MS)
         consumer = KafkaConsumer(
             source,

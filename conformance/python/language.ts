@@ -4,8 +4,10 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import type { AgentProgram, Folders, Language } from '../harness/language.ts'
 
-const clients: readonly (Pick<AgentProgram, 'client' | 'version' | 'isUnhurried'> & { readonly script: string })[] = [
-  { client: 'confluent-kafka', version: '2.16.2', script: 'confluent.py' },
+const clients: readonly (Pick<AgentProgram, 'client' | 'version' | 'isUnhurried' | 'speaks'> & {
+  readonly script: string
+})[] = [
+  { client: 'confluent-kafka', version: '2.16.2', script: 'confluent.py', speaks: ['consumer', 'share'] },
   { client: 'kafka-python', version: '3.0.12', script: 'kafka_python.py' },
   { client: 'aiokafka', version: '0.15.0', script: 'aiokafka_client.py', isUnhurried: true },
 ]

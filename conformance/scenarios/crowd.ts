@@ -5,16 +5,16 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Agent, AgentFailure, KafkaError } from '../harness/agent.ts'
 import { Difference } from '../harness/expect.ts'
-import type { Assignor } from '../harness/protocol.ts'
+import type { Membership } from '../harness/protocol.ts'
 
 export interface Member {
   readonly agent: Agent
   readonly name: string
 }
 
-export interface JoinOptions {
+/** Without a protocol or an assignor: the classic protocol and `range`. */
+export type JoinOptions = (Membership | { readonly protocol?: never; readonly assignor?: never }) & {
   readonly commit: boolean
-  readonly assignor?: Assignor
   readonly sessionTimeoutMs?: number
   readonly instanceId?: string
 }
@@ -37,14 +37,12 @@ export class Crowd {
   }
 
   async join(agent: Agent, options: JoinOptions): Promise<Member> {
-    const { commit, assignor = 'range', sessionTimeoutMs = 6_000, instanceId } = options
     const { member } = await agent.ask('join', {
       group: this.group,
       topics: [this.topic],
-      sessionTimeoutMs,
-      assignor,
-      commit,
-      ...(instanceId === undefined ? {} : { instanceId }),
+      sessionTimeoutMs: 6_000,
+      assignor: 'range',
+      ...options,
     })
     const joined = { agent, name: member }
     this.members.push(joined)

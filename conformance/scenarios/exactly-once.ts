@@ -5,6 +5,7 @@ import { Unsupported } from '../harness/agent.ts'
 import { holds } from '../harness/expect.ts'
 import { type Scenario, type Stage, unique } from '../harness/stage.ts'
 import { Feed } from './feed.ts'
+import { coordinatorPort, expectType, newGroup } from './new-groups.ts'
 import { serves } from './served.ts'
 import { committedValues, storedIn } from './stored.ts'
 
@@ -19,38 +20,52 @@ export const exactlyOnce: Scenario = {
   about:
     'a consume-transform-produce loop outputs every record once and in order, although its process and the broker are killed',
   limitMs,
-  async run(stage) {
-    if (!(await serves(stage.broker, transactionApis.endTxn))) throw new Unsupported('the broker has no transactions')
-    const feed = await Feed.open(stage, 'exactly-once-in', partitions)
-    const to = await stage.topic('exactly-once-out', partitions)
-    const asked = { group: unique('transform'), from: feed.topic, to, timeoutMs: limitMs }
-    const transactionalId = unique('transform')
-    const transform = async () => {
-      const agent = await stage.another()
-      // It is killed in the end; what it says of that is no difference.
-      const over = agent.ask('transform', { ...asked, transactionalId }).catch((error: unknown) => error)
-      return { agent, over }
-    }
+  run: stage => play(stage, 'classic'),
+}
 
-    stage.at = 'the first records'
+export const consumerProtocolExactlyOnce: Scenario = {
+  name: 'KIP-848 EOS',
+  about: "as *exactly once*, with the consumer protocol. The broker that is killed is the group's coordinator",
+  needs: 'consumer',
+  isOnlyByName: true,
+  limitMs,
+  run: stage => play(stage, 'consumer'),
+}
+
+async function play(stage: Stage, protocol: 'classic' | 'consumer'): Promise<void> {
+  const { broker } = stage
+  if (!(await serves(broker, transactionApis.endTxn))) throw new Unsupported('the broker has no transactions')
+  const feed = await Feed.open(stage, 'exactly-once-in', partitions)
+  const to = await stage.topic('exactly-once-out', partitions)
+  const group = protocol === 'classic' ? unique('transform') : await newGroup(broker, protocol)
+  const asked = { group, protocol, from: feed.topic, to, timeoutMs: limitMs }
+  const transactionalId = unique('transform')
+  const transform = async () => {
+    const agent = await stage.another()
+    // It is killed in the end; what it says of that is no difference.
+    const over = agent.ask('transform', { ...asked, transactionalId }).catch((error: unknown) => error)
+    return { agent, over }
+  }
+
+  stage.at = 'the first records'
+  await feed.more()
+  const first = await transform()
+  await arrived(stage, to, feed, first.over)
+  if (protocol !== 'classic') await expectType(broker, group, protocol)
+  stage.at = 'a kill of the process'
+  await feed.more()
+  await first.agent.kill()
+  const second = await transform()
+  for (let i = 0; i < rounds; i++) await feed.more()
+  await arrived(stage, to, feed, second.over)
+  if (broker.restart !== null) {
+    stage.at = 'a kill of the broker'
     await feed.more()
-    const first = await transform()
-    await arrived(stage, to, feed, first.over)
-    stage.at = 'a kill of the process'
-    await feed.more()
-    await first.agent.kill()
-    const second = await transform()
+    await broker.restart(protocol === 'classic' ? broker.port : await coordinatorPort(broker, group))
     for (let i = 0; i < rounds; i++) await feed.more()
     await arrived(stage, to, feed, second.over)
-    if (stage.broker.restart !== null) {
-      stage.at = 'a kill of the broker'
-      await feed.more()
-      await stage.broker.restart()
-      for (let i = 0; i < rounds; i++) await feed.more()
-      await arrived(stage, to, feed, second.over)
-    }
-    await second.agent.kill()
-  },
+  }
+  await second.agent.kill()
 }
 
 /** Waits until everything has come out, and looks whether it is all in order and there once. */

@@ -5,6 +5,7 @@ import { type Agent, KafkaError, Unsupported } from '../harness/agent.ts'
 import { Difference, holds } from '../harness/expect.ts'
 import { type Scenario, type Stage, unique } from '../harness/stage.ts'
 import { Crowd } from './crowd.ts'
+import { coordinatorPort, expectType, newGroup } from './new-groups.ts'
 import { storedValues } from './stored.ts'
 
 const partitions = 3
@@ -19,45 +20,58 @@ export const restart: Scenario = {
   about:
     'the broker is killed and restarted while the client produces and a group consumes. No acknowledged record is lost, an idempotent producer writes no duplicates, and committed offsets never go back',
   limitMs: 180_000,
-  async run(stage) {
-    if (stage.broker.restart === null) throw new Unsupported('the broker is not ours to restart')
-    const topic = await stage.topic('restart', partitions)
-    const crowd = new Crowd(unique('restart'), topic, partitions)
-    const consumers = await stage.another()
-    const hasGroup = await stage.step('a group through restarts', async () => {
-      await crowd.join(consumers, { commit: true })
-      await crowd.join(consumers, { commit: true })
-      await crowd.settle(20_000)
-    })
+  run: stage => play(stage, 'classic'),
+}
 
-    const producing = new Producing(stage, topic)
-    const floor = new CommittedFloor(stage, crowd.group, topic)
-    for (let i = 0; i < restarts; i++) {
-      stage.at = `before restart ${i + 1}`
-      await producing.some()
-      if (hasGroup) {
-        await eventually(receiveMs, 'that the group receives what was produced', () => hasAll(crowd, producing))
-        await floor.check()
-      }
-      stage.at = `restart ${i + 1}`
-      await Promise.all([producing.some(), sleep(20 + 30 * i).then(() => stage.broker.restart?.())])
-      if (hasGroup) await floor.check()
-    }
-    stage.at = 'after the restarts'
+export const consumerProtocolRestart: Scenario = {
+  name: 'KIP-848 restart',
+  about: "as *restart*, with the consumer protocol. The broker that is killed is the group's coordinator",
+  needs: 'consumer',
+  isOnlyByName: true,
+  limitMs: restart.limitMs,
+  run: stage => play(stage, 'consumer'),
+}
+
+async function play(stage: Stage, protocol: 'classic' | 'consumer'): Promise<void> {
+  const { broker } = stage
+  if (broker.restart === null) throw new Unsupported('the broker is not ours to restart')
+  const topic = await stage.topic('restart', partitions)
+  const group = protocol === 'classic' ? unique('restart') : await newGroup(broker, protocol)
+  const crowd = new Crowd(group, topic, partitions)
+  const consumers = await stage.another()
+  const hasGroup = await stage.step('a group through restarts', async () => {
+    const membership = protocol === 'classic' ? {} : ({ protocol, assignor: 'uniform' } as const)
+    await crowd.join(consumers, { ...membership, commit: true })
+    await crowd.join(consumers, { ...membership, commit: true })
+    await crowd.settle(20_000)
+    if (protocol !== 'classic') await expectType(broker, group, protocol)
+  })
+
+  const producing = new Producing(stage, topic)
+  const floor = new CommittedFloor(stage, crowd.group, topic)
+  for (let i = 0; i < restarts; i++) {
+    stage.at = `before restart ${i + 1}`
     await producing.some()
+    if (hasGroup) {
+      await eventually(receiveMs, 'that the group receives what was produced', () => hasAll(crowd, producing))
+      await floor.check()
+    }
+    stage.at = `restart ${i + 1}`
+    const port = protocol === 'classic' ? broker.port : await coordinatorPort(broker, group)
+    await Promise.all([producing.some(), sleep(20 + 30 * i).then(() => broker.restart?.(port))])
+    if (hasGroup) await floor.check()
+  }
+  stage.at = 'after the restarts'
+  await producing.some()
 
-    const stored = await storedValues(stage.broker, topic, partitions)
-    const kept = new Set(stored)
-    const lost = [...producing.acknowledged].filter(value => !kept.has(value))
-    holds(lost.length === 0, `${lost.length} acknowledged records are lost: ${lost.slice(0, 5).join(' ')}`)
-    holds(
-      !producing.isIdempotent || kept.size === stored.length,
-      `${stored.length - kept.size} records are there twice`,
-    )
-    if (!hasGroup) return
-    await eventually(receiveMs, 'that the group receives everything acknowledged', () => hasAll(crowd, producing))
-    await floor.check()
-  },
+  const stored = await storedValues(broker, topic, partitions)
+  const kept = new Set(stored)
+  const lost = [...producing.acknowledged].filter(value => !kept.has(value))
+  holds(lost.length === 0, `${lost.length} acknowledged records are lost: ${lost.slice(0, 5).join(' ')}`)
+  holds(!producing.isIdempotent || kept.size === stored.length, `${stored.length - kept.size} records are there twice`)
+  if (!hasGroup) return
+  await eventually(receiveMs, 'that the group receives everything acknowledged', () => hasAll(crowd, producing))
+  await floor.check()
 }
 
 async function hasAll(crowd: Crowd, { acknowledged }: Producing): Promise<boolean> {

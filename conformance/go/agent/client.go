@@ -104,6 +104,8 @@ type Transforming struct {
 	TransactionalID string
 	Group           string
 	From, To        string
+	// ConsumerProtocol selects KIP-848.
+	ConsumerProtocol bool
 }
 
 // What transactions and the sessions of those who transform may take.
@@ -121,6 +123,9 @@ type Joining struct {
 	InstanceID     *string
 	Assignor       string
 	Commit         bool
+	// ConsumerProtocol selects KIP-848. The assignor is then the broker's, and a pattern may replace the topics.
+	ConsumerProtocol bool
+	Pattern          *string
 }
 
 // HeartbeatInterval is short, since members learn of a rebalance by a heartbeat only.

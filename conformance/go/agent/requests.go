@@ -87,11 +87,12 @@ type endTransactionRequest struct {
 }
 
 type transformRequest struct {
-	TransactionalID string `json:"transactionalId"`
-	Group           string `json:"group"`
-	From            string `json:"from"`
-	To              string `json:"to"`
-	TimeoutMs       int    `json:"timeoutMs"`
+	TransactionalID string  `json:"transactionalId"`
+	Group           string  `json:"group"`
+	From            string  `json:"from"`
+	To              string  `json:"to"`
+	Protocol        *string `json:"protocol"`
+	TimeoutMs       int     `json:"timeoutMs"`
 }
 
 type countAllRequest struct {
@@ -114,6 +115,8 @@ type joinRequest struct {
 	InstanceID       *string  `json:"instanceId"`
 	Assignor         string   `json:"assignor"`
 	Commit           bool     `json:"commit"`
+	Protocol         *string  `json:"protocol"`
+	Pattern          *string  `json:"pattern"`
 }
 
 type memberRequest struct {

@@ -22,6 +22,7 @@ type session struct {
 	version string
 	client  Client
 	members map[string]*member
+	sharers map[string]ShareMember
 	joined  int
 }
 
@@ -45,7 +46,7 @@ type answerError struct {
 
 // Serve answers the harness one request after the other until it closes standard input; then members leave, in time.
 func Serve(name, version string, client Client) {
-	talk := &session{name: name, version: version, client: client, members: map[string]*member{}}
+	talk := &session{name: name, version: version, client: client, members: map[string]*member{}, sharers: map[string]ShareMember{}}
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, lineBytesMax)
 	answers := json.NewEncoder(os.Stdout)
@@ -148,6 +149,9 @@ func (talk *session) close() {
 			if !each.left {
 				leaving.Go(func() { _ = each.Leave(ctx) })
 			}
+		}
+		for _, each := range talk.sharers {
+			leaving.Go(each.Leave)
 		}
 		leaving.Wait()
 		talk.client.Close()

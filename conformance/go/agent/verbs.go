@@ -54,7 +54,7 @@ func init() {
 			return nothing{}, talk.client.EndTransaction(ctx, ask.Commit)
 		}),
 		"transform": verb(func(ask transformRequest) time.Duration { return millis(ask.TimeoutMs) }, func(talk *session, ctx context.Context, ask transformRequest) (any, error) {
-			transformed, err := talk.client.Transform(ctx, Transforming{ask.TransactionalID, ask.Group, ask.From, ask.To})
+			transformed, err := talk.client.Transform(ctx, Transforming{ask.TransactionalID, ask.Group, ask.From, ask.To, isConsumerProtocol(ask.Protocol)})
 			return map[string]any{"transformed": transformed}, err
 		}),
 		"join": verb(short, (*session).join),
@@ -101,6 +101,10 @@ func init() {
 		"deleteGroup": verb(short, func(talk *session, ctx context.Context, ask groupRequest) (any, error) {
 			return nothing{}, talk.client.DeleteGroup(ctx, ask.Group)
 		}),
+		"shareJoin":        verb(short, (*session).shareJoin),
+		"sharePoll":        verb(func(ask sharePollRequest) time.Duration { return millis(ask.TimeoutMs) }, (*session).sharePoll),
+		"shareAcknowledge": verb(short, (*session).shareAcknowledge),
+		"shareLeave":       verb(short, (*session).shareLeave),
 	}
 }
 
@@ -288,7 +292,7 @@ func (talk *session) offsets(ctx context.Context, ask offsetsRequest) (any, erro
 
 func (talk *session) join(_ context.Context, ask joinRequest) (any, error) {
 	inbox := newInbox()
-	how := Joining{ask.Group, ask.Topics, millis(ask.SessionTimeoutMs), ask.InstanceID, ask.Assignor, ask.Commit}
+	how := Joining{ask.Group, ask.Topics, millis(ask.SessionTimeoutMs), ask.InstanceID, ask.Assignor, ask.Commit, isConsumerProtocol(ask.Protocol), ask.Pattern}
 	joined, err := talk.client.Join(how, inbox)
 	if err != nil {
 		return nil, err
@@ -314,6 +318,8 @@ func (talk *session) member(name string) (*member, error) {
 	}
 	return nil, Failure{"CLIENT", "no member " + name}
 }
+
+func isConsumerProtocol(name *string) bool { return name != nil && *name == "consumer" }
 
 func millis(count int) time.Duration { return time.Duration(count) * time.Millisecond }
 

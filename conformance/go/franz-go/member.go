@@ -28,6 +28,7 @@ type member struct {
 func (c *client) Join(how agent.Joining, inbox *agent.Inbox) (agent.Member, error) {
 	balancer, known := map[string]kgo.GroupBalancer{
 		"range":              kgo.RangeBalancer(),
+		"uniform":            kgo.StickyBalancer(),
 		"roundrobin":         kgo.RoundRobinBalancer(),
 		"cooperative-sticky": kgo.CooperativeStickyBalancer(),
 	}[how.Assignor]
@@ -38,7 +39,6 @@ func (c *client) Join(how agent.Joining, inbox *agent.Inbox) (agent.Member, erro
 	m.leaving, m.leave = context.WithCancel(context.Background())
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(how.Group),
-		kgo.ConsumeTopics(how.Topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.Balancers(balancer),
 		kgo.SessionTimeout(how.SessionTimeout),
@@ -49,6 +49,14 @@ func (c *client) Join(how agent.Joining, inbox *agent.Inbox) (agent.Member, erro
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) { inbox.Assigned(added) }),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { inbox.Revoked(gone) }),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { inbox.Revoked(gone) }),
+	}
+	if how.ConsumerProtocol {
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
+	if how.Pattern != nil {
+		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(*how.Pattern))
+	} else {
+		opts = append(opts, kgo.ConsumeTopics(how.Topics...))
 	}
 	if how.InstanceID != nil {
 		opts = append(opts, kgo.InstanceID(*how.InstanceID))

@@ -89,7 +89,7 @@ func (c *client) Transform(ctx context.Context, how agent.Transforming) (int, er
 
 // transformSession goes on until its session cannot: then a new one begins at what is committed.
 func (c *client) transformSession(ctx context.Context, how agent.Transforming) (transformed int, err error) {
-	session, err := kgo.NewGroupTransactSession(c.with(append(transactionalOptions(how.TransactionalID, agent.TransactionTimeout),
+	opts := append(transactionalOptions(how.TransactionalID, agent.TransactionTimeout),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.RequireStableFetchOffsets(),
 		kgo.ConsumerGroup(how.Group),
@@ -97,7 +97,11 @@ func (c *client) transformSession(ctx context.Context, how agent.Transforming) (
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.SessionTimeout(agent.TransformSession),
 		kgo.HeartbeatInterval(agent.HeartbeatInterval(agent.TransformSession)),
-	))...)
+	)
+	if how.ConsumerProtocol {
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
+	session, err := kgo.NewGroupTransactSession(c.with(opts)...)
 	if err != nil {
 		return 0, err
 	}

@@ -16,6 +16,8 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.consumer.Consumer;
+import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 
 /**
  * The agent of kafka-clients: one source, compiled and run against each pinned version. PROTOCOL.md says what it speaks.
@@ -86,7 +88,7 @@ public class Agent {
     verbs.put("writeInTransaction", transactions::write);
     verbs.put("endTransaction", transactions::end);
     verbs.put("transform", transactions::transform);
-    Groups groups = new Groups(client);
+    Groups groups = new Groups(client, this::subscribe);
     verbs.put("join", groups::join);
     verbs.put("assignment", groups::assignment);
     verbs.put("received", groups::received);
@@ -98,6 +100,11 @@ public class Agent {
     verbs.put("listGroups", groups::list);
     verbs.put("deleteGroup", groups::delete);
     return Map.of("client", "kafka-clients", "version", version());
+  }
+
+  /** Subscribes a member to what its `join` request names. */
+  void subscribe(Consumer<?, ?> consumer, Request join, ConsumerRebalanceListener listener) {
+    consumer.subscribe(join.texts("topics"), listener);
   }
 
   /** As the library has it; the class that tells it is not everybody's since 4.4. */

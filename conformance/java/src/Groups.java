@@ -10,15 +10,17 @@ import org.apache.kafka.common.TopicPartition;
 final class Groups {
   private static final Map<String, Object> DONE = Map.of();
   private final Client client;
+  private final Member.Subscriber subscriber;
   private final Map<String, Member> members = new HashMap<>();
 
-  Groups(Client client) {
+  Groups(Client client, Member.Subscriber subscriber) {
     this.client = client;
+    this.subscriber = subscriber;
   }
 
   Object join(Request request) {
     String name = "member-" + (members.size() + 1);
-    Member member = new Member(name, client, request);
+    Member member = new Member(name, client, request, subscriber);
     members.put(name, member);
     client.onClose(member::leaveSoon);
     return Map.of("member", name);

@@ -30,13 +30,17 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
  * (`assigned`, `kept`, `rebalances`, `end`) is guarded by this object.
  */
 final class Member implements ConsumerRebalanceListener {
+  interface Subscriber {
+    void subscribe(Consumer<?, ?> consumer, Request join, ConsumerRebalanceListener listener);
+  }
+
   private static final Duration POLL = Duration.ofMillis(100);
   private static final Duration COMMIT = Duration.ofSeconds(5);
   private static final long LEAVE_MS = 15_000;
   private static final int REBALANCE_MS = 10_000;
 
   private final Consumer<byte[], byte[]> consumer;
-  private final List<String> topics;
+  private final Runnable subscribe;
   private final boolean commits;
   private final Thread thread;
   private final Queue<Runnable> asked = new ConcurrentLinkedQueue<>();
@@ -49,10 +53,10 @@ final class Member implements ConsumerRebalanceListener {
   /** Why the member ended by itself; null while it lives. */
   private Throwable end;
 
-  Member(String name, Client client, Request request) {
+  Member(String name, Client client, Request request, Subscriber subscriber) {
     consumer =
         new KafkaConsumer<>(client.configs(settings(request)), new ByteArrayDeserializer(), new ByteArrayDeserializer());
-    topics = request.texts("topics");
+    subscribe = () -> subscriber.subscribe(consumer, request, this);
     commits = request.flag("commit");
     thread = new Thread(this::live, name);
     thread.setDaemon(true);
@@ -60,19 +64,28 @@ final class Member implements ConsumerRebalanceListener {
   }
 
   static Map<String, Object> settings(Request request) {
-    int sessionMs = request.number("sessionTimeoutMs");
     Map<String, Object> settings = new HashMap<>();
     settings.put("group.id", request.text("group"));
-    settings.put("group.protocol", "classic");
     if (request.has("instanceId")) settings.put("group.instance.id", request.text("instanceId"));
-    settings.put("partition.assignment.strategy", assignor(request.text("assignor")).getName());
-    settings.put("session.timeout.ms", sessionMs);
-    settings.put("heartbeat.interval.ms", sessionMs / 3);
+    if (usesConsumerProtocol(request)) {
+      settings.put("group.protocol", "consumer");
+      settings.put("group.remote.assignor", request.text("assignor"));
+    } else {
+      int sessionMs = request.number("sessionTimeoutMs");
+      settings.put("group.protocol", "classic");
+      settings.put("partition.assignment.strategy", assignor(request.text("assignor")).getName());
+      settings.put("session.timeout.ms", sessionMs);
+      settings.put("heartbeat.interval.ms", sessionMs / 3);
+    }
     settings.put("max.poll.interval.ms", REBALANCE_MS);
     settings.put("auto.offset.reset", "earliest");
     settings.put("enable.auto.commit", false);
     settings.put("allow.auto.create.topics", false);
     return settings;
+  }
+
+  static boolean usesConsumerProtocol(Request request) {
+    return "consumer".equals(request.textOrNull("protocol"));
   }
 
   private static Class<?> assignor(String name) {
@@ -129,7 +142,7 @@ final class Member implements ConsumerRebalanceListener {
 
   private void live() {
     try {
-      consumer.subscribe(topics, this);
+      subscribe.run();
       while (!leaving) {
         pollOnce();
         if (commits) commit();

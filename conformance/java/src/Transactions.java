@@ -70,7 +70,7 @@ final class Transactions {
     int transformed = 0;
     while (System.currentTimeMillis() < end) {
       try (Producer<byte[], byte[]> sender = producer(request.text("transactionalId"), TRANSACTION_MS);
-          Consumer<byte[], byte[]> consumer = consumer(request.text("group"))) {
+          Consumer<byte[], byte[]> consumer = consumer(request)) {
         sender.initTransactions();
         consumer.subscribe(List.of(request.text("from")));
         while (System.currentTimeMillis() < end) {
@@ -118,16 +118,20 @@ final class Transactions {
     return new KafkaProducer<>(client.configs(settings), new ByteArraySerializer(), new ByteArraySerializer());
   }
 
-  private Consumer<byte[], byte[]> consumer(String group) {
+  private Consumer<byte[], byte[]> consumer(Request request) {
     return new KafkaConsumer<>(
-        client.configs(transforming(group)), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        client.configs(transforming(request)), new ByteArrayDeserializer(), new ByteArrayDeserializer());
   }
 
-  static Map<String, Object> transforming(String group) {
+  static Map<String, Object> transforming(Request request) {
     Map<String, Object> settings = new HashMap<>();
-    settings.put("group.id", group);
-    settings.put("session.timeout.ms", SESSION_MS);
-    settings.put("heartbeat.interval.ms", 500);
+    settings.put("group.id", request.text("group"));
+    if (Member.usesConsumerProtocol(request)) {
+      settings.put("group.protocol", "consumer");
+    } else {
+      settings.put("session.timeout.ms", SESSION_MS);
+      settings.put("heartbeat.interval.ms", 500);
+    }
     settings.put("isolation.level", "read_committed");
     settings.put("auto.offset.reset", "earliest");
     settings.put("enable.auto.commit", false);

@@ -89,7 +89,7 @@ final class ManagedTransactions {
     how.setStopContainerWhenFenced(true);
     KafkaMessageListenerContainer<byte[], byte[]> container =
         new KafkaMessageListenerContainer<>(
-            Factories.consumers(client, Transactions.transforming(request.text("group"))), how);
+            Factories.consumers(client, Transactions.transforming(request)), how);
     // Listeners that take records one by one need this, too: else one is passed over when it was rolled back ten times.
     container.setAfterRollbackProcessor(
         new DefaultAfterRollbackProcessor<>(new FixedBackOff(AGAIN_MS, FixedBackOff.UNLIMITED_ATTEMPTS)));
