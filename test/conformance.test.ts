@@ -108,6 +108,18 @@ describe('the table', () => {
     assert.ok(lines.includes('Not run: M (m not installed).'))
   })
 
+  it('shows the new group protocols apart, for the clients that speak one', () => {
+    const base = results({ a: pass, b: pass })
+    const speaker = { language: 'L', client: 'two', version: '2', outcomes: new Map([['c', pass]]) }
+    const newer = [
+      { name: 'c', about: 'third', needs: 'consumer' },
+      { name: 'd', about: 'fourth', needs: 'share' },
+    ]
+    const text = markdownOf({ ...base, columns: [...base.columns, ...newer], rows: [...base.rows, speaker] })
+    assert.ok(text.includes('| client | a | b |\n'), text)
+    assert.ok(text.includes('| client | c | d |\n|---|---|---|\n| two 2 | ✓ | – |\n\n'), text)
+  })
+
   it('counts differences as such, known ones not', () => {
     const known: Outcome = { kind: 'known', what: 'x is 1, not 2.', why: 'Because.' }
     assert.deepEqual(differencesOf(results({ a: pass, b: known })), [])

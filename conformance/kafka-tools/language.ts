@@ -6,7 +6,7 @@ import { JAVA_TOOLS, whyTooOld } from '../java/maven.ts'
 import { cluster } from './checks/cluster.ts'
 import { configs } from './checks/configs.ts'
 import { consoles } from './checks/consoles.ts'
-import { consumerGroups } from './checks/consumer-groups.ts'
+import { consumerGroups, consumerProtocolGroups } from './checks/consumer-groups.ts'
 import { dumpLog } from './checks/dump-log.ts'
 import { dynamicConfigs } from './checks/dynamic-configs.ts'
 import { offsetsTopic } from './checks/offsets-topic.ts'
@@ -29,6 +29,7 @@ const PLAYS: readonly Play[] = [
   configs,
   dynamicConfigs,
   consumerGroups,
+  consumerProtocolGroups,
   shareGroups,
   streamsGroups,
   recordOffsets,

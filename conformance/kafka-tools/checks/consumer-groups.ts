@@ -1,41 +1,63 @@
 /** kafka-consumer-groups and kafka-groups: a group with a member, what is refused while it lives, and its offsets moved afterwards. */
 import { eventually } from '../../../test/support/waiting.ts'
 import { holds, same } from '../../harness/expect.ts'
+import type { CheckContext } from '../../harness/language.ts'
 import type { Play } from '../play.ts'
 import { rowsOf, type Tools } from '../tools.ts'
 
 const JOINED_MS = 20_000
 
+/** What differs between the group protocols. */
+const classic = { protocol: 'classic', type: 'Classic', assignor: 'range', memberId: /^console-consumer-/ }
+const consumer = { protocol: 'consumer', type: 'Consumer', assignor: 'uniform', memberId: /^[\w-]{22}$/ }
+type Kind = typeof classic
+
 export const consumerGroups: Play = {
   name: 'kafka-consumer-groups',
   limitMs: 90_000,
-  async run(tools, { unique }) {
-    const topic = unique('group-tool')
-    const group = unique('group-tool')
-    await tools.ok('kafka-topics', ['--create', '--topic', topic, '--partitions', '2'])
-    // Keys 1 and 2 lie in partitions 0 and 1, or the other way round: what matters is that both have records.
-    const input = Array.from({ length: 20 }, (_, i) => `${i}\tvalue ${i}\n`).join('')
-    await tools.ok('kafka-console-producer', ['--topic', topic, '--reader-property', 'parse.key=true'], input)
-    const ends = await endsOf(tools, topic)
-    same('the records of both partitions', ends[0]! + ends[1]!, 20)
-
-    const leave = tools.background('kafka-console-consumer', ['--topic', topic, '--group', group, '--from-beginning'])
-    await withMember(tools, group, topic)
-    await leave()
-    await listed(tools, group)
-    await withoutMember(tools, group, topic, ends)
-    await moved(tools, group, topic, ends)
-    await deleted(tools, group, topic)
-  },
+  run: (tools, context) => play(tools, context, classic),
 }
 
-async function withMember(tools: Tools, group: string, topic: string): Promise<void> {
+export const consumerProtocolGroups: Play = {
+  name: 'kafka-consumer-groups with KIP-848',
+  limitMs: 90_000,
+  run: (tools, context) => play(tools, context, consumer),
+}
+
+async function play(tools: Tools, { unique }: CheckContext, kind: Kind): Promise<void> {
+  const topic = unique('group-tool')
+  const group = unique('group-tool')
+  await tools.ok('kafka-topics', ['--create', '--topic', topic, '--partitions', '2'])
+  // Keys 1 and 2 lie in partitions 0 and 1, or the other way round: what matters is that both have records.
+  const input = Array.from({ length: 20 }, (_, i) => `${i}\tvalue ${i}\n`).join('')
+  await tools.ok('kafka-console-producer', ['--topic', topic, '--reader-property', 'parse.key=true'], input)
+  const ends = await endsOf(tools, topic)
+  same('the records of both partitions', ends[0]! + ends[1]!, 20)
+
+  const leave = tools.background('kafka-console-consumer', [
+    '--topic',
+    topic,
+    '--group',
+    group,
+    '--from-beginning',
+    '--command-property',
+    `group.protocol=${kind.protocol}`,
+  ])
+  await withMember(tools, group, topic, kind)
+  await leave()
+  await listed(tools, group, kind)
+  await withoutMember(tools, group, topic, ends)
+  await moved(tools, group, topic, ends)
+  await deleted(tools, group, topic)
+}
+
+async function withMember(tools: Tools, group: string, topic: string, kind: Kind): Promise<void> {
   const state = async () => rowsOf(await about(tools, group, '--state'), group)[0] ?? []
   await eventually(JOINED_MS, 'that the group is stable', async () => (await state()).includes('Stable'), 300)
-  same('strategy, state and members', (await state()).slice(-3), ['range', 'Stable', '1'])
+  same('strategy, state and members', (await state()).slice(-3), [kind.assignor, 'Stable', '1'])
   const [member = []] = rowsOf(await about(tools, group, '--members', '--verbose'), group)
   const [, memberId = '', host = '', clientId, partitions, , assignment] = member
-  holds(memberId.startsWith('console-consumer-'), `the member's id is ${memberId}`)
+  holds(kind.memberId.test(memberId), `the member's id is ${memberId}`)
   holds(/^\/(127\.0\.0\.1|0:0:0:0:0:0:0:1)$/.test(host), `the member's host is ${host}`)
   same(
     'client id, partitions, assignment',
@@ -59,14 +81,14 @@ async function withMember(tools: Tools, group: string, topic: string): Promise<v
   await refused(['--delete'], /GroupNotEmptyException/)
 }
 
-async function listed(tools: Tools, group: string): Promise<void> {
+async function listed(tools: Tools, group: string, kind: Kind): Promise<void> {
   holds((await tools.ok('kafka-consumer-groups', ['--list'])).split('\n').includes(group), 'the list lacks the group')
   const states = rowsOf(await tools.ok('kafka-consumer-groups', ['--list', '--state', 'empty']), group)
   same('the group among the empty ones', states, [[group, 'Empty']])
   const stable = rowsOf(await tools.ok('kafka-consumer-groups', ['--list', '--state', 'stable']), group)
   same('the group among the stable ones', stable, [])
   const types = rowsOf(await tools.ok('kafka-groups', ['--list']), group)
-  same('the type and the protocol of the group', types, [[group, 'Classic', 'consumer']])
+  same('the type and the protocol of the group', types, [[group, kind.type, 'consumer']])
 }
 
 async function withoutMember(tools: Tools, group: string, topic: string, ends: readonly number[]): Promise<void> {
