@@ -51,7 +51,7 @@ function groupOptionsOf(fields: Fields<'join'>): GroupOptions | ConsumerGroupOpt
     if (fields.pattern != null) throw new CannotDo('@platformatic/kafka cannot subscribe to a pattern')
     if (fields.instanceId != null)
       throw new CannotDo('@platformatic/kafka always leaves with epoch -1, which ends a static membership')
-    return { groupProtocol: 'consumer', groupRemoteAssignor: fields.assignor, rebalanceTimeout: rebalanceTimeoutMs }
+    return { groupProtocol: 'consumer', groupRemoteAssignor: fields.assignor }
   }
   const { sessionTimeoutMs, assignor } = fields
   return {

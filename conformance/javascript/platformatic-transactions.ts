@@ -1,6 +1,6 @@
 /** Transactions of @platformatic/kafka: one producer that is asked step by step, and a loop with a transaction for each record. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type BaseOptions, FetchIsolationLevels, Producer } from '@platformatic/kafka'
+import { type BaseOptions, FetchIsolationLevels, GenericError, Producer } from '@platformatic/kafka'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
 import { StepwiseTransactions } from './stepwise-transactions.ts'
@@ -29,6 +29,10 @@ export async function transform(base: BaseOptions, asked: Fields<'transform'>): 
     try {
       await transformSome(base, asked, untilMs, () => transformed++)
     } catch (error) {
+      // A new member that is refused like this before its first commit will never succeed.
+      const isIllegal =
+        GenericError.isGenericError(error as Error) && (error as GenericError).findBy('apiId', 'ILLEGAL_GENERATION')
+      if (asked.protocol === 'consumer' && transformed === 0 && isIllegal) throw error
       // Fenced, or the outcome is unknown: both clients begin anew, at what is committed.
       process.stderr.write(`transforming: ${error instanceof Error ? error.message : String(error)}\n`)
       await sleep(200)

@@ -16,6 +16,8 @@ class ShareSession(Session):
 
     def shareJoin(self, group: str, topic: str, recordsMax: int | None = None) -> dict[str, Any]:
         config = self._config(group_id=group, share_acknowledgement_mode="explicit")
+        # The share consumer refuses this setting, whatever its value.
+        del config["allow.auto.create.topics"]
         if recordsMax is not None:
             config["max.poll.records"] = recordsMax
         consumer = ShareConsumer(config)
