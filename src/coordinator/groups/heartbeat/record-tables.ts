@@ -19,7 +19,7 @@ export function recordTable<const K extends Table, const V extends Table>(
   name: string,
   key: K,
   value: V,
-) {
+): RecordTable<ReturnType<typeof message<K>>, ReturnType<typeof message<V>>> {
   const common = { apiKey: type, versions: [0, 0] } as const
   return {
     type,
