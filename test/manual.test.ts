@@ -132,6 +132,7 @@ describe('the manual names only what exists', () => {
       'sasl.password',
       'sasl.username',
       'security.protocol',
+      'share.version',
       'transaction.version',
       'broker.bootstrap',
       'job.raw',

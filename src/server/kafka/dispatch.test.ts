@@ -22,6 +22,7 @@ describe('the Kafka service', () => {
       ['Fetch', 'large'],
       ['JoinGroup', 'held'],
       ['SyncGroup', 'held'],
+      ['ShareFetch', 'large'],
     ])
   })
 
