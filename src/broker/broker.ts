@@ -110,6 +110,7 @@ import { giveUpHandler } from './internal/give-up.ts'
 import { listNodesHandler } from './internal/list-nodes.ts'
 import { nodeHealthHandler } from './internal/node-health.ts'
 import { queueStateHandlers } from './internal/queue-state.ts'
+import { queueToolHandlers } from './internal/queue-tools.ts'
 import { queueHandlers } from './internal/queues.ts'
 import { recoverHandler, surveyHandler } from './internal/recover.ts'
 import { repairHandlers } from './internal/repair.ts'
@@ -376,6 +377,7 @@ export class Broker implements AsyncDisposable {
       changeNodeHandler,
       listNodesHandler,
       replicateTopicHandler,
+      ...queueToolHandlers(({ principal, clientHost, alias }) => this.door(principal, clientHost, alias).queues),
       sweepHandler(() => storage.sweeping?.() ?? null),
       recoverHandler(storage.recovery, forwarder),
     ]
@@ -383,7 +385,7 @@ export class Broker implements AsyncDisposable {
     const forPeers = [
       ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
       outcomesHandler(transactions),
-      ...queueHandlers(this.queues.receipts),
+      ...queueHandlers(this.queues),
       ...queueStateHandlers(queueStore),
       ...(zones?.peerHandlers ?? []),
       ...(this.#takes?.handlers ?? []),

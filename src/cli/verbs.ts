@@ -17,8 +17,13 @@ export const verbs: readonly Verb[] = [
   { name: 'consume', summary: 'Print records.', load: () => import('./consume/command.ts') },
   {
     name: 'group',
-    summary: 'List, describe and delete consumer groups, and reset their offsets.',
+    summary: 'List, describe and delete groups, and reset their offsets.',
     load: () => import('./group/command.ts'),
+  },
+  {
+    name: 'queue',
+    summary: 'List, describe, reset and delete queues, and retry dead letters.',
+    load: () => import('./queue/command.ts'),
   },
   {
     name: 'user',

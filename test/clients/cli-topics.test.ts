@@ -126,7 +126,7 @@ describe('at the command line', { concurrency: 2 }, () => {
     it('show what a seek would do, and do it when that is wanted', async () => {
       await at.cli.text(['consume', 'tides', '-g', 'harbour', '-n', '4'])
       const list = await at.cli.json(['group', 'ls', '-o', 'json'])
-      assert.deepEqual(list, [{ id: 'harbour', state: 'Empty', protocolType: 'consumer' }])
+      assert.deepEqual(list, [{ id: 'harbour', state: 'Empty', protocolType: 'consumer', type: 'classic' }])
       const shown = await at.cli.run(['group', 'seek', 'harbour', '--shift-by', '-3'])
       assert.equal(shown.code, 0)
       assert.equal(shown.stdout, 'TOPIC  PARTITION  NOW  THEN  DIFFERENCE\ntides          1    4     1          -3\n')

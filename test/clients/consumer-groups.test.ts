@@ -79,7 +79,7 @@ it('@platformatic/kafka: two members share a topic, one takes over, and the grou
   await using next = await Tidelog.start({ dataDir: dir.path, httpPort: 0, set })
   const later = new Cli(next.address)
   const listed = JSON.parse(await later.text(['group', 'ls', '-o', 'json']))
-  assert.deepEqual(listed, [{ id: 'shop', state: 'Empty', protocolType: 'consumer' }])
+  assert.deepEqual(listed, [{ id: 'shop', state: 'Empty', protocolType: 'consumer', type: 'consumer' }])
   await later.text(['group', 'seek', 'shop', '--to-earliest', '--yes'])
   const metrics = await (await fetch(`http://localhost:${next.httpPort}/metrics`)).text()
   assert.ok(metrics.includes(`kafka_consumergroup_lag{consumergroup="shop",topic="orders",partition="0"} ${rounds}\n`))

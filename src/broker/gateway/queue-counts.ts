@@ -1,8 +1,29 @@
 /** The counts of a queue, summed over the partitions of its topic. */
-import type { Outcome, QueueCounts } from '../queues/api.ts'
+import type { Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
 import type { Door } from './gateway.ts'
 
 export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders'>
+
+type Nullable<T> = { readonly [Name in keyof T]: T[Name] | null }
+
+export type ShownCounts = Nullable<QueueTotals>
+
+export type ShownQueue = ShownCounts & {
+  readonly topic: string
+  readonly partitions: readonly (Nullable<QueueCounts> & Pick<QueueDescription, 'partition' | 'problem'>)[]
+}
+
+const unknown: ShownCounts = {
+  ready: null,
+  locked: null,
+  delayed: null,
+  blocked: null,
+  dead: null,
+  expired: null,
+  oldestAgeMs: null,
+  deadLettersWaiting: null,
+  deadLetterProblem: null,
+}
 
 /** Fails if a partition does not respond: a sum without it would look like fewer jobs. */
 export async function countQueue(
@@ -17,10 +38,31 @@ export async function countQueue(
   if (silent !== undefined) {
     return { error: 'LEADER_NOT_AVAILABLE', message: `${topic}-${silent.partition} has no counts: ${silent.problem}` }
   }
-  const all = described.partitions.flatMap(({ counts }) => counts ?? [])
+  return { error: 'NONE', counts: totalsOf(described.partitions.flatMap(({ counts }) => counts ?? [])) }
+}
+
+/** By topic, for `/api/v1` and the command line. A topic's sums are null unless all its partitions have counts. */
+export function shownQueues(described: readonly QueueDescription[]): ShownQueue[] {
+  return Array.from(
+    Map.groupBy(described, ({ topic }) => topic),
+    ([topic, ofTopic]) => {
+      const known = ofTopic.flatMap(({ counts }) => counts ?? [])
+      const totals = totalsOf(known)
+      const { deadLetterProblem } = totals
+      const partitions = ofTopic.map(({ partition, counts, problem }) => ({
+        partition,
+        ...(counts ?? { startOffset: null, ...unknown, badDelayHeaders: null }),
+        problem,
+      }))
+      return { topic, ...(known.length === ofTopic.length ? totals : { ...unknown, deadLetterProblem }), partitions }
+    },
+  )
+}
+
+function totalsOf(all: readonly QueueCounts[]): QueueTotals {
   const sum = (of: (counts: QueueCounts) => number) => all.reduce((total, counts) => total + of(counts), 0)
   const ages = all.map(({ oldestAgeMs }) => oldestAgeMs)
-  const counts = {
+  return {
     ready: sum(({ ready }) => ready),
     locked: sum(({ locked }) => locked),
     delayed: sum(({ delayed }) => delayed),
@@ -31,7 +73,6 @@ export async function countQueue(
     deadLettersWaiting: sum(({ deadLettersWaiting }) => deadLettersWaiting),
     deadLetterProblem: all.find(({ deadLetterProblem }) => deadLetterProblem !== null)?.deadLetterProblem ?? null,
   }
-  return { error: 'NONE', counts }
 }
 
 /** In a cluster that has never used a queue, every record is ready. Asking must not raise its feature level. */

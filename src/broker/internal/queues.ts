@@ -1,7 +1,7 @@
 /** The requests with which other nodes use the queues that this node leads (`broker/queues/messages.ts`). */
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
-import type { ReceiptLeader } from '../queues/receipt-leader.ts'
+import type { NodeQueues } from '../queues/node-queues.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
 const failed = (error: KafkaErrorName) => ({
@@ -9,7 +9,7 @@ const failed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-export function queueHandlers(leader: ReceiptLeader): Handler[] {
+export function queueHandlers({ receipts: leader }: NodeQueues): Handler[] {
   return [
     handler({
       api: lockApi,

@@ -8,10 +8,8 @@ The command shows each committed offset and its new value; --yes applies the cha
 An offset outside the log is replaced by the nearest valid offset.`
 
 export function define(program: Command): void {
-  const group = program
-    .command('group')
-    .description('List, describe and delete consumer groups, and reset their offsets.')
-  verb(group, 'ls', 'List groups.')
+  const group = program.command('group').description('List, describe and delete groups, and reset their offsets.')
+  verb(group, 'ls', 'List groups of all types: classic, consumer, share and streams.')
     .addOption(brokersOption())
     .addOption(outputOption())
     .action(async flags => (await import('./show.ts')).listGroups(flags))
@@ -25,12 +23,28 @@ export function define(program: Command): void {
     .option('--add-config <NAME=VALUE>', 'set a config; may be repeated', collect(parsePair))
     .option('--delete-config <NAME>', 'reset a config to its default; may be repeated', collect(String))
     .action(async (id, flags) => (await import('./config.ts')).configureGroup(id, flags))
-  verb(group, 'seek <ID>', 'Reset the committed offsets of a group.')
+  const seek = verb(
+    group,
+    'seek <ID>',
+    'Reset the committed offsets of a group, or the start offsets of a share group.',
+  )
     .addOption(brokersOption())
     .addOption(outputOption())
+  withSeekOptions(seek, 'all with committed offsets')
+    .addHelpText('after', seekHelp)
+    .action(async (id, flags) => (await import('./seek.ts')).seekGroup(id, flags))
+  verb(group, 'rm <ID...>', 'Delete groups and their committed offsets.')
+    .addOption(brokersOption())
+    .addOption(outputOption())
+    .addOption(yesOption())
+    .action(async (ids, flags) => (await import('./remove.ts')).removeGroups(ids, flags))
+}
+
+export function withSeekOptions(command: Command, defaultTopics: string): Command {
+  return command
     .option(
       '--topic <TOPIC[:LIST]>',
-      'only these topics or partitions: tides or tides:0,2; may be repeated (default: all with committed offsets)',
+      `only these topics or partitions: tides or tides:0,2; may be repeated (default: ${defaultTopics})`,
       collect(String),
     )
     .option('--to-earliest', 'to the earliest offset')
@@ -42,11 +56,4 @@ export function define(program: Command): void {
     .option('--by-duration <DURATION>', 'to the first record at most this old: 15m', parseDuration)
     .option('--shift-by <N>', 'forward by this many offsets, or back if negative', wholeNumber(Number.MIN_SAFE_INTEGER))
     .addOption(yesOption())
-    .addHelpText('after', seekHelp)
-    .action(async (id, flags) => (await import('./seek.ts')).seekGroup(id, flags))
-  verb(group, 'rm <ID...>', 'Delete groups and their committed offsets.')
-    .addOption(brokersOption())
-    .addOption(outputOption())
-    .addOption(yesOption())
-    .action(async (ids, flags) => (await import('./remove.ts')).removeGroups(ids, flags))
 }

@@ -1,4 +1,4 @@
-/** What a broker says of consumer groups: their state and members, and what they have committed. */
+/** What a broker says of groups of all types: their state and members, and what they have committed. */
 import {
   type consumerGroupDescribeV0,
   type describeGroupsV5,
@@ -6,25 +6,19 @@ import {
   type listGroupsV5,
 } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
+import type { Address } from '../../platform/sockets/address.ts'
 import type { Cluster } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
-import { type Assignment, decodeAssignment } from './assignment.ts'
+import { decodeAssignment } from './assignment.ts'
+import { type Membership, shareMembership, streamsMembership } from './members.ts'
+import { startOffsetsOf } from './share-offsets.ts'
 
-export interface MemberFacts {
+export interface GroupFacts extends Membership {
   readonly id: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  /** Null where it is not of the consumers' protocol. */
-  readonly assignment: Assignment
-}
-
-export interface GroupFacts {
-  readonly id: string
-  readonly state: string
+  /** `classic`, `consumer`, `share` or `streams`. */
+  readonly type: string
   readonly protocolType: string
-  readonly protocol: string
-  readonly members: readonly MemberFacts[]
+  readonly coordinator: Address
 }
 
 export interface Committed {
@@ -32,14 +26,21 @@ export interface Committed {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
+  /** Only in a share group, whose coordinator counts it. */
+  readonly lag?: number | null
+}
+
+export async function coordinatorOf(cluster: Cluster, id: string): Promise<Address & { readonly nodeId: number }> {
+  const [found] = await attempt(`find group ${id}`, () =>
+    cluster.admin.findCoordinator({ keyType: FindCoordinatorKeyTypes.GROUP, keys: [id] }),
+  )
+  if (found === undefined) throw new CliError(exitCodes.runtime, `group ${id} has no coordinator now; try again`)
+  return found
 }
 
 /** Null for a group that there is not. */
 export async function findGroup(cluster: Cluster, id: string): Promise<GroupFacts | null> {
-  const [coordinator] = await attempt(`find group ${id}`, () =>
-    cluster.admin.findCoordinator({ keyType: FindCoordinatorKeyTypes.GROUP, keys: [id] }),
-  )
-  if (coordinator === undefined) return null
+  const coordinator = await coordinatorOf(cluster, id)
   try {
     const answer = await cluster.call<describeGroupsV5.DescribeGroupsResponse>(
       'DescribeGroups',
@@ -48,12 +49,12 @@ export async function findGroup(cluster: Cluster, id: string): Promise<GroupFact
       false,
     )
     const group = answer.groups.find(({ groupId }) => groupId === id)
-    if (group !== undefined && group.groupState !== 'Dead') return groupFacts(group)
+    if (group !== undefined && group.groupState !== 'Dead') return classicFacts(group, coordinator)
   } catch (error) {
     if (kafkaErrorName(error) !== 'GROUP_ID_NOT_FOUND')
       await attempt(`describe group ${id}`, () => Promise.reject(error))
   }
-  return await groupOfAnotherKind(cluster, id, coordinator.nodeId)
+  return await groupOfAnotherKind(cluster, id, coordinator)
 }
 
 /** Of every type, by id. Without `types` the library lists only classic groups. */
@@ -71,29 +72,59 @@ export async function requireGroup(cluster: Cluster, id: string): Promise<GroupF
   throw new CliError(exitCodes.notFound, `there is no group '${id}' at ${cluster.name}; ${hint}`)
 }
 
-/** DescribeGroups knows only classic groups. Share and streams groups are described by requests that the library does not have. */
-async function groupOfAnotherKind(cluster: Cluster, id: string, coordinator: number): Promise<GroupFacts | null> {
+/** A share group that must exist. */
+export async function requireQueue(cluster: Cluster, id: string): Promise<GroupFacts> {
+  const group = await findGroup(cluster, id)
+  if (group !== null) return asQueue(group)
+  const { nearestName } = await import('../../config/nearest-name.ts')
+  const queues = [...(await allGroups(cluster)).values()].filter(({ groupType }) => groupType === 'share')
+  const near = nearestName(
+    id,
+    queues.map(queue => queue.id),
+  )
+  const hint =
+    near === null
+      ? "a queue has the name of its group, and exists once a worker has asked for a record; 'tidelog queue ls' lists them"
+      : `did you mean '${near}'?`
+  throw new CliError(exitCodes.notFound, `there is no queue '${id}' at ${cluster.name}; ${hint}`)
+}
+
+export function asQueue(group: GroupFacts): GroupFacts {
+  if (group.type === 'share') return group
+  throw new CliError(exitCodes.runtime, `${group.id} is a ${group.type} group, not a queue; use 'tidelog group' for it`)
+}
+
+/** DescribeGroups knows only classic groups, and each other type has a request of its own. */
+async function groupOfAnotherKind(
+  cluster: Cluster,
+  id: string,
+  node: Address & { readonly nodeId: number },
+): Promise<GroupFacts | null> {
   const all = await attempt('list groups', () =>
-    cluster.call<listGroupsV5.ListGroupsResponse>('ListGroups', coordinator, [], []),
+    cluster.call<listGroupsV5.ListGroupsResponse>('ListGroups', node.nodeId, [], []),
   )
   const listed = all.groups.find(({ groupId }) => groupId === id)
   if (!listed?.groupType || listed.groupType === 'classic') return null
-  if (listed.groupType === 'consumer') {
-    const { groups } = await attempt(`describe group ${id}`, () =>
-      cluster.call<consumerGroupDescribeV0.ConsumerGroupDescribeResponse>(
-        'ConsumerGroupDescribe',
-        coordinator,
-        [id],
-        false,
-      ),
-    )
-    return groups[0] === undefined ? null : consumerGroupFacts(groups[0])
-  }
-  return { id, state: listed.groupState, protocolType: listed.protocolType, protocol: listed.groupType, members: [] }
+  const { groupType: type, protocolType, groupState: state } = listed
+  const head = { id, type, protocolType, coordinator: node }
+  if (type === 'share') return { ...head, ...(await shareMembership(node, id)) }
+  if (type === 'streams') return { ...head, ...(await streamsMembership(node, id)) }
+  if (type !== 'consumer') return { ...head, state, protocol: '', members: [] }
+  const { groups } = await attempt(`describe group ${id}`, () =>
+    cluster.call<consumerGroupDescribeV0.ConsumerGroupDescribeResponse>(
+      'ConsumerGroupDescribe',
+      node.nodeId,
+      [id],
+      false,
+    ),
+  )
+  return groups[0] === undefined ? null : { ...head, ...consumerMembership(groups[0]) }
 }
 
-/** What it has committed, in order. */
-export async function committedOf(cluster: Cluster, id: string): Promise<Committed[]> {
+/** What it has committed, in order; of a share group, the start offsets. */
+export async function committedOf(cluster: Cluster, { id, type, coordinator }: GroupFacts): Promise<Committed[]> {
+  if (type === 'share')
+    return (await startOffsetsOf(coordinator, id)).map(one => ({ ...one, metadata: '' })).sort(inOrder)
   const groups = await attempt(`read the offsets of group ${id}`, () =>
     cluster.admin.listConsumerGroupOffsets({ groups: [id] }),
   )
@@ -108,8 +139,11 @@ export async function committedOf(cluster: Cluster, id: string): Promise<Committ
       })),
     )
     .filter(({ offset }) => offset >= 0)
-    .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+    .sort(inOrder)
 }
+
+const inOrder = (a: Committed, b: Committed) =>
+  a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
 
 /** A sentence for what is only done to groups without members; null where there are none. */
 export function membersSentence({ id, members, state }: GroupFacts): string | null {
@@ -119,11 +153,9 @@ export function membersSentence({ id, members, state }: GroupFacts): string | nu
   return `group ${id} has ${members.length === 1 ? 'a member' : `${members.length} members`} (${shown.join(', ')}${more})`
 }
 
-function consumerGroupFacts(group: consumerGroupDescribeV0.ConsumerGroupDescribeResponseGroup): GroupFacts {
+function consumerMembership(group: consumerGroupDescribeV0.ConsumerGroupDescribeResponseGroup): Membership {
   return {
-    id: group.groupId,
     state: group.groupState,
-    protocolType: 'consumer',
     protocol: group.assignorName,
     members: group.members.map(member => ({
       id: member.memberId,
@@ -138,9 +170,11 @@ function consumerGroupFacts(group: consumerGroupDescribeV0.ConsumerGroupDescribe
   }
 }
 
-function groupFacts(group: describeGroupsV5.DescribeGroupsResponseGroup): GroupFacts {
+function classicFacts(group: describeGroupsV5.DescribeGroupsResponseGroup, coordinator: Address): GroupFacts {
   return {
     id: group.groupId,
+    type: 'classic',
+    coordinator,
     state: group.groupState,
     protocolType: group.protocolType,
     protocol: group.protocolData,

@@ -10,7 +10,17 @@ import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 import { parsePartitions } from '../terminal/values.ts'
 import { chosen } from '../topic/change.ts'
-import { committedOf, findGroup, membersSentence, requireGroup } from './describe.ts'
+import {
+  asQueue,
+  type Committed,
+  committedOf,
+  coordinatorOf,
+  findGroup,
+  membersSentence,
+  requireGroup,
+  requireQueue,
+} from './describe.ts'
+import { resetStartOffsets } from './share-offsets.ts'
 
 interface SeekFlags extends BrokerFlags, OutputFlags {
   readonly topic?: readonly string[]
@@ -38,25 +48,43 @@ interface Move {
   readonly difference: number | null
 }
 
-export async function seekGroup(id: string, flags: SeekFlags): Promise<void> {
+const resetEffect =
+  'records before the new offsets would never be delivered, and all others would be, even those that were accepted or are dead'
+
+export async function seekGroup(id: string, flags: SeekFlags, noun: 'group' | 'queue' = 'group'): Promise<void> {
   const target = targetOf(flags)
   await withCluster(flags.brokers, async cluster => {
     // A group that does not exist yet may be given positions, where it is said for which topic.
-    const group = flags.topic === undefined ? await requireGroup(cluster, id) : await findGroup(cluster, id)
+    const find = flags.topic !== undefined ? findGroup : noun === 'queue' ? requireQueue : requireGroup
+    const group = await find(cluster, id)
+    if (group !== null && noun === 'queue') asQueue(group)
+    const isShare = noun === 'queue' || group?.type === 'share'
     const inUse = group === null ? null : membersSentence(group)
-    if (inUse !== null)
-      throw new CliError(exitCodes.runtime, `${inUse}; stop them first: active members would overwrite the new offsets`)
-    const moves = await attempt(`seek group ${id}`, () => movesOf(cluster, id, target, flags))
+    const why = isShare
+      ? 'a share group is reset only while it is empty'
+      : 'active members would overwrite the new offsets'
+    if (inUse !== null) throw new CliError(exitCodes.runtime, `${inUse}; stop them first: ${why}`)
+    const committed = group === null ? [] : await committedOf(cluster, group)
+    const moves = await attempt(`seek group ${id}`, () => movesOf(cluster, { committed, isShare }, target, flags))
+    if (moves.length === 0) {
+      const offsets = isShare ? 'start offsets' : 'committed offsets'
+      throw new CliError(exitCodes.runtime, `${noun} ${id} has no ${offsets}; name a topic with --topic`)
+    }
     await show(flags.output, {
       data: moves.map(move => ({ ...move })),
       names: () => moves.map(({ topic, partition }) => `${topic}/${partition}`),
       table: () => moveTable(moves),
     })
-    const changes = moves.filter(({ offset, newOffset }) => offset !== newOffset)
+    // A reset to the same start offset is a change too: it forgets what was finished above that offset.
+    const changes = moves.filter(({ offset, newOffset }) => isShare || offset !== newOffset)
     if (changes.length === 0) return note(`group ${id}: all offsets are already at the target`)
-    const what = `${counted(changes.length, 'position')} of group ${id}`
-    if (flags.yes !== true) return note(`nothing was moved; add --yes to move ${what}`)
-    await attempt(`seek group ${id}`, () => commit(cluster, id, changes))
+    const what = `${counted(changes.length, 'position')} of ${noun} ${id}`
+    if (flags.yes !== true) {
+      if (isShare) note(resetEffect)
+      return note(`nothing was moved; add --yes to move ${what}`)
+    }
+    if (isShare) await resetStartOffsets(group?.coordinator ?? (await coordinatorOf(cluster, id)), id, changes)
+    else await attempt(`seek group ${id}`, () => commit(cluster, id, changes))
     note(`moved ${what}`)
   })
 }
@@ -78,13 +106,19 @@ function targetOf(flags: SeekFlags): Target {
   )
 }
 
-async function movesOf(cluster: Cluster, id: string, target: Target, { topic: asked }: SeekFlags): Promise<Move[]> {
-  const committed = await committedOf(cluster, id)
-  const topics = asked === undefined ? await committedTopics(cluster, committed) : await askedTopics(cluster, asked)
+async function movesOf(
+  cluster: Cluster,
+  { committed, isShare }: { readonly committed: readonly Committed[]; readonly isShare: boolean },
+  target: Target,
+  { topic: asked }: SeekFlags,
+): Promise<Move[]> {
+  // A queue covers whole topics, including partitions that no worker has reached yet.
+  const used = () =>
+    isShare ? cluster.topics([...new Set(committed.map(({ topic }) => topic))]) : committedTopics(cluster, committed)
+  const topics = await (asked === undefined ? used() : askedTopics(cluster, asked))
   const positions = new Map(committed.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
   const moves = await Promise.all(topics.map(topic => movesIn(cluster, topic, target, positions)))
-  if (moves.flat().length > 0) return moves.flat()
-  throw new CliError(exitCodes.runtime, `group ${id} has no committed offsets; name a topic with --topic`)
+  return moves.flat()
 }
 
 /** What the group has committed and what is still there. */

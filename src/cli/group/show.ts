@@ -2,20 +2,22 @@
 import { type Cluster, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
-import { counted, type Json, paint, printable, show, tableOf } from '../terminal/output.ts'
-import { allGroups, committedOf, type GroupFacts, type MemberFacts, requireGroup } from './describe.ts'
+import { counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
+import { allGroups, committedOf, type GroupFacts, requireGroup } from './describe.ts'
+import type { MemberFacts } from './members.ts'
 
 interface ListedGroup {
   readonly id: string
   readonly state: string
   readonly protocolType: string
+  readonly type: string
 }
 
 export async function listGroups(flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const listed = await allGroups(cluster)
     const groups: ListedGroup[] = [...listed.values()]
-      .map(({ id, state, protocolType }) => ({ id, state, protocolType }))
+      .map(({ id, state, protocolType, groupType }) => ({ id, state, protocolType, type: groupType ?? 'classic' }))
       .sort((a, b) => (a.id < b.id ? -1 : 1))
     await show(flags.output, {
       data: groups.map(group => ({ ...group })),
@@ -26,6 +28,7 @@ export async function listGroups(flags: BrokerFlags & OutputFlags): Promise<void
             { title: 'id', of: group => group.id },
             { title: 'state', of: group => group.state },
             { title: 'protocol', of: group => group.protocolType || null },
+            { title: 'type', of: group => group.type },
           ],
           groups,
         ),
@@ -46,20 +49,24 @@ interface ShownOffset {
 export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const group = await requireGroup(cluster, id)
-    const offsets = await offsetsWithLag(cluster, id)
+    const offsets = await offsetsWithLag(cluster, group)
+    const { coordinator: _, ...facts } = group
     const known = offsets.flatMap(offset => offset.lag ?? [])
     // Of a group that has committed nothing nobody knows where it begins.
-    const lag = known.length === 0 ? null : known.reduce((sum, one) => sum + one, 0)
+    const isUnknown = known.length === 0 || (group.type === 'share' && known.length < offsets.length)
+    const lag = isUnknown ? null : known.reduce((sum, one) => sum + one, 0)
     await show(flags.output, {
-      data: { ...group, offsets, lag } as unknown as Json,
+      data: { ...facts, offsets, lag } as unknown as Json,
       names: () => offsets.map(({ topic, partition }) => `${topic}/${partition}`),
       table: () => `${headOf(group, lag)}${memberTable(group.members)}${offsetTable(offsets)}`,
     })
+    if (group.type === 'share' && flags.output === 'table')
+      note("the lag is the number of unfinished records; 'tidelog queue info' shows their states")
   })
 }
 
-async function offsetsWithLag(cluster: Cluster, id: string): Promise<ShownOffset[]> {
-  const committed = await committedOf(cluster, id)
+async function offsetsWithLag(cluster: Cluster, group: GroupFacts): Promise<ShownOffset[]> {
+  const committed = await committedOf(cluster, group)
   const topics = await cluster.topics([...new Set(committed.map(({ topic }) => topic))])
   const leaders = new Map(
     topics.flatMap(({ name, partitions }) =>
@@ -70,27 +77,33 @@ async function offsetsWithLag(cluster: Cluster, id: string): Promise<ShownOffset
     const leader = leaders.get(`${topic}/${partition}`) ?? -1
     return leader < 0 ? [] : [{ topic, partition, leader, at: offsetAt.end }]
   })
-  const answers = await attempt(`read the lag of group ${id}`, () => cluster.offsets(questions))
+  const answers = await attempt(`read the lag of group ${group.id}`, () => cluster.offsets(questions))
   const ends = new Map(answers.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
   return committed.map(position => {
     const end = ends.get(`${position.topic}/${position.partition}`) ?? null
-    return { ...position, end, lag: end === null ? null : Math.max(end - position.offset, 0) }
+    const { lag = end === null ? null : Math.max(end - position.offset, 0), ...place } = position
+    return { ...place, end, lag }
   })
 }
 
-function headOf({ id, state, protocolType, protocol, members }: GroupFacts, lag: number | null): string {
-  const kind = [protocolType, protocol].filter(text => text !== '').join(', ')
-  const facts = [state, ...(kind === '' ? [] : [kind]), counted(members.length, 'member'), `lag ${lag ?? '-'}`]
+function headOf({ id, type, state, protocolType, protocol, members }: GroupFacts, lag: number | null): string {
+  const protocols = [type === 'classic' ? protocolType : '', protocol].filter(text => text !== '')
+  const facts = [state, `${type} group`, ...protocols, counted(members.length, 'member'), `lag ${lag ?? '-'}`]
   return `${paint('bold', printable(id))}  ${printable(facts.join(', '))}\n`
 }
 
 function memberTable(members: readonly MemberFacts[]): string {
   if (members.length === 0) return ''
+  const tasks = (['active', 'standby'] as const).map(role => ({
+    title: `${role} tasks`,
+    of: (member: MemberFacts) => member.tasks?.[role].join(',') || null,
+  }))
   const table = tableOf<MemberFacts>(
     [
       { title: 'member', of: member => member.instanceId ?? member.id },
       { title: 'client', of: member => member.clientId },
       { title: 'host', of: member => member.clientHost.replace(/^\//, '') },
+      ...(members[0]?.tasks === undefined ? [] : tasks),
       { title: 'partitions', of: member => assignmentText(member.assignment) },
     ],
     members,

@@ -10,6 +10,7 @@ const verbs: Words = {
   start: ['run', 'serve', 'server'],
   topic: ['topics', 'kafka-topics'],
   group: ['groups', 'consumer-group', 'consumer-groups', 'consumergroup', 'consumergroups', 'kafka-consumer-groups'],
+  queue: ['queues'],
   produce: ['producer', 'publish', 'pub', 'send', 'console-producer', 'kafka-console-producer'],
   consume: ['consumer', 'subscribe', 'sub', 'read', 'console-consumer', 'kafka-console-consumer'],
   inspect: ['dump-log', 'kafka-dump-log'],
@@ -18,7 +19,7 @@ const verbs: Words = {
   '--version': ['version'],
 }
 
-const subcommands: Readonly<Record<'topic' | 'group', Words>> = {
+const subcommands: Readonly<Record<'topic' | 'group' | 'queue', Words>> = {
   topic: {
     ls: ['list'],
     info: ['describe', 'desc', 'show'],
@@ -31,6 +32,12 @@ const subcommands: Readonly<Record<'topic' | 'group', Words>> = {
     ls: ['list'],
     info: ['describe', 'desc', 'show', 'lag'],
     seek: ['reset-offsets', 'reset'],
+    rm: ['delete', 'remove'],
+  },
+  queue: {
+    ls: ['list'],
+    info: ['describe', 'desc', 'show'],
+    reset: ['seek', 'reset-offsets'],
     rm: ['delete', 'remove'],
   },
 }
@@ -50,12 +57,12 @@ export function inOurWords(words: readonly string[]): string[] {
   if ((verb === 'produce' || verb === 'consume') && second?.startsWith('--')) {
     return [verb, ...withNameFirst('topic', words.slice(1))]
   }
-  if (verb !== 'topic' && verb !== 'group') return [verb, ...words.slice(1)]
+  if (verb !== 'topic' && verb !== 'group' && verb !== 'queue') return [verb, ...words.slice(1)]
   // `kaf topics` lists them.
   if (second === undefined) return first.endsWith('s') ? [verb, 'ls'] : [verb]
   // `rpk topic produce tides`.
   if (verb === 'topic' && (second === 'produce' || second === 'consume')) return [second, ...rest]
-  if (second.startsWith('--')) return [verb, ...withActionFirst(verb, words.slice(1))]
+  if (second.startsWith('--') && verb !== 'queue') return [verb, ...withActionFirst(verb, words.slice(1))]
   return [verb, ours(subcommands[verb], second), ...rest]
 }
 

@@ -49,6 +49,11 @@ export function failureOf(error: unknown, doing = ''): CliError {
   return new CliError(exitCodes.runtime, `${before}${last === undefined ? String(error) : last.message}`)
 }
 
+/** The same for a Kafka error that a response names. */
+export function refusalOf(doing: string, name: string, message: string): CliError {
+  return new CliError(exitCodeOf(name), `${doing}: ${sentenceOf({ apiId: name, message })}`)
+}
+
 /** Does something, and says of a failure what it was that failed. */
 export async function attempt<T>(doing: string, work: () => Promise<T>): Promise<T> {
   try {
@@ -110,7 +115,7 @@ const advice: Readonly<Record<string, string>> = {
   TOPIC_DELETION_DISABLED: 'topic deletion is disabled on the broker',
 }
 
-function sentenceOf({ apiId, message, serverErrorMessage }: KafkaError): string {
+function sentenceOf({ apiId, message, serverErrorMessage }: Omit<KafkaError, 'name'>): string {
   const what = (serverErrorMessage ?? '').trim() || message
   const plain = what.replace(/[.\s]+$/, '')
   const todo = advice[apiId]

@@ -49,6 +49,9 @@ export const peerKeys = {
   writeQueues: 20_084,
   summarizeQueues: 20_085,
   fenceQueues: 20_086,
+  countQueues: 20_100,
+  retryDeadLetters: 20_101,
+  queueTrouble: 20_102,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

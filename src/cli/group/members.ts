@@ -1,0 +1,75 @@
+/** The members of share groups and streams groups. The client library has no codecs for these requests. */
+import type { Address } from '../../platform/sockets/address.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { askOwn, requireSuccess } from '../client/ask-own.ts'
+import type { Assignment } from './assignment.ts'
+
+export interface MemberFacts {
+  readonly id: string
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly clientHost: string
+  /** Null for a classic group that does not use the consumer protocol. */
+  readonly assignment: Assignment
+  /** Only in a streams group; named as Kafka Streams does, by subtopology and partition: `0_3`. */
+  readonly tasks?: { readonly active: readonly string[]; readonly standby: readonly string[] }
+}
+
+export interface Membership {
+  readonly state: string
+  readonly protocol: string
+  readonly members: readonly MemberFacts[]
+}
+
+export async function shareMembership(coordinator: Address, id: string): Promise<Membership> {
+  const doing = `describe group ${id}`
+  const { groups } = await askOwn([coordinator], { doing, api: apis.shareGroupDescribe, body: { groupIds: [id] } })
+  requireSuccess(doing, groups)
+  const { groupState, assignorName, members } = groups[0]!
+  return {
+    state: groupState,
+    protocol: assignorName,
+    members: members.map(({ memberId, clientId, clientHost, assignment }) => ({
+      id: memberId,
+      instanceId: null,
+      clientId,
+      clientHost,
+      assignment: assignment.topicPartitions.map(({ topicName, partitions }) => ({ topic: topicName, partitions })),
+    })),
+  }
+}
+
+/** A member's assignment is the input partitions of its active tasks. */
+export async function streamsMembership(coordinator: Address, id: string): Promise<Membership> {
+  const doing = `describe group ${id}`
+  const api = apis.streamsGroupDescribe
+  const { groups } = await askOwn([coordinator], { doing, api, body: { groupIds: [id] } })
+  requireSuccess(doing, groups)
+  const { groupState, topology, members } = groups[0]!
+  const inputs = new Map(
+    topology?.subtopologies?.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
+      subtopologyId,
+      [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)],
+    ]),
+  )
+  return {
+    state: groupState,
+    protocol: '',
+    members: members.map(
+      ({ memberId, instanceId, clientId, clientHost, assignment: { activeTasks, standbyTasks } }) => ({
+        id: memberId,
+        instanceId,
+        clientId,
+        clientHost,
+        assignment: activeTasks.flatMap(({ subtopologyId, partitions }) =>
+          (inputs.get(subtopologyId) ?? []).map(topic => ({ topic, partitions })),
+        ),
+        tasks: { active: taskNames(activeTasks), standby: taskNames(standbyTasks) },
+      }),
+    ),
+  }
+}
+
+function taskNames(tasks: readonly { readonly subtopologyId: string; readonly partitions: readonly number[] }[]) {
+  return tasks.flatMap(({ subtopologyId, partitions }) => partitions.map(partition => `${subtopologyId}_${partition}`))
+}

@@ -1,0 +1,35 @@
+/** `tidelog queue`: its subcommands. A queue is a share group, so `reset` and `rm` are those of `tidelog group`. */
+import { type Command, Option } from 'commander'
+import { withSeekOptions } from '../group/command.ts'
+import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
+
+const retryHelp = `
+The command reads the group's dead-letter topic, and retries each letter once. Other groups do not see the records again.`
+
+const resetHelp = `
+The command shows each start offset and its new value; --yes applies the change. All records from the new offset on are
+delivered, including those that were accepted already. --to-latest discards the backlog. Stop the workers first.`
+
+export function define(program: Command): void {
+  const queue = program.command('queue').description('List, describe, reset and delete queues, and retry dead letters.')
+  const subcommand = (usage: string, description: string) =>
+    verb(queue, usage, description)
+      .addOption(brokersOption())
+      .addOption(outputOption())
+      .addOption(new Option('--json', 'the same as --output json').implies({ output: 'json' }))
+  subcommand('ls', 'List queues with their counts.').action(async flags =>
+    (await import('./show.ts')).listQueues(flags),
+  )
+  subcommand('info <GROUP>', 'Show the counts of a queue by topic and partition.').action(async (id, flags) =>
+    (await import('./show.ts')).describeQueue(id, flags),
+  )
+  subcommand('retry <GROUP>', 'Deliver the dead records of a queue again, with all their attempts.')
+    .addHelpText('after', retryHelp)
+    .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
+  withSeekOptions(subcommand('reset <GROUP>', 'Reset the start offsets of a queue.'), 'all that the queue has used')
+    .addHelpText('after', resetHelp)
+    .action(async (id, flags) => (await import('../group/seek.ts')).seekGroup(id, flags, 'queue'))
+  subcommand('rm <GROUP...>', 'Delete queues. Their topics stay.')
+    .addOption(yesOption())
+    .action(async (ids, flags) => (await import('../group/remove.ts')).removeGroups(ids, flags, 'queue'))
+}

@@ -1,0 +1,38 @@
+/** `queue retry`. */
+
+import { exitCodes } from '../../base/errors.ts'
+import { retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { askOwn, requireSuccess } from '../client/ask-own.ts'
+import { withCluster } from '../client/connection.ts'
+import { requireQueue } from '../group/describe.ts'
+import { CliError } from '../terminal/failure.ts'
+import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { counted, show } from '../terminal/output.ts'
+
+/** Millions of letters take minutes. */
+const waitMs = 3_600_000
+
+export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {
+  await withCluster(flags.brokers, async cluster => {
+    const { coordinator } = await requireQueue(cluster, id)
+    const doing = `retry the dead letters of queue ${id}`
+    // Sent to one node only: a second request would also retry the records that have failed again meanwhile.
+    const response = await askOwn([coordinator], { doing, api: retryDeadLettersApi, body: { groupId: id }, waitMs })
+    if (response.errorCode === kafkaErrors.INVALID_CONFIG) {
+      const remedy = `'tidelog queue reset' delivers records again from an offset`
+      throw new CliError(
+        exitCodes.runtime,
+        `queue ${id} has no dead-letter topic, so it keeps no dead records; ${remedy}`,
+      )
+    }
+    requireSuccess(doing, [response])
+    const { retried, skipped } = response
+    const rest = skipped === 0 ? '' : `; skipped ${counted(skipped, 'letter')} whose record is deleted or unfinished`
+    await show(flags.output, {
+      data: { id, retried, skipped },
+      names: () => [id],
+      table: () => `retried ${counted(retried, 'record')}${rest}\n`,
+    })
+  })
+}

@@ -1,0 +1,115 @@
+/** `tidelog queue`, and `tidelog group` on share and streams groups: as real processes, against three nodes in this process. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { startCluster } from '../../src/testing.ts'
+import { apis } from '../../src/wire/api-keys.ts'
+import { Cli } from '../support/cli.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
+
+describe('the command line', () => {
+  let cluster: Awaited<ReturnType<typeof startCluster>>
+  let cli: Cli
+  before(async () => {
+    cluster = await startCluster({ configs: { 'offsets.topic.num.partitions': '1' } })
+    cli = new Cli(cluster.broker(3).bootstrap)
+  })
+  after(() => cluster.close())
+
+  it('counts a queue, retries its dead letters, resets it and deletes it', async () => {
+    const mail = await cluster.queue<string>('mail', {
+      group: 'senders',
+      partitions: 2,
+      order: 'key',
+      deadLetters: 'dlq.mail',
+      lockMs: 600_000,
+    })
+    await mail.add({ key: 'ada', value: 'bad' })
+    await (await mail.take({ waitMs: 30_000 }))[0]?.reject()
+    await mail.add(['first', 'second', 'third'].map(value => ({ key: 'ada', value })))
+    await mail.add({ value: 'later' }, { delayMs: 3_600_000 })
+    assert.equal((await mail.take({ waitMs: 30_000 }))[0]?.value, 'first')
+
+    const [list, info, groups, typo] = await Promise.all([
+      cli.json(['queue', 'list', '--json']),
+      cli.text(['queue', 'info', 'senders']),
+      cli.text(['group', 'ls']),
+      cli.run(['queue', 'info', 'sender']),
+    ])
+    const counts = { ready: 0, locked: 1, delayed: 1, blocked: 2, dead: 1, expired: 0, deadLettersWaiting: 0 }
+    const { oldestAgeMs } = (list as [{ queues: [{ oldestAgeMs: number }] }])[0].queues[0]
+    assert.ok(oldestAgeMs > 0)
+    assert.deepEqual(list, [
+      { id: 'senders', problem: null, queues: [{ topic: 'mail', ...counts, oldestAgeMs, deadLetterProblem: null }] },
+    ])
+    assert.match(info, /^TOPIC +PARTITION +START +READY +LOCKED +DELAYED +BLOCKED +DEAD +EXPIRED +OLDEST$/m)
+    assert.match(info, /^mail +all +- +0 +1 +1 +2 +1 +0 +\w+s$/m)
+    assert.match(groups, /^senders +Empty +share +share$/m)
+    assert.deepEqual([typo.code, /did you mean 'senders'/.test(typo.stderr)], [5, true])
+
+    assert.equal(await cli.text(['queue', 'retry', 'senders']), 'retried 1 record\n')
+    const preview = await cli.run(['queue', 'reset', 'senders', '--to-latest'])
+    assert.match(
+      preview.stderr,
+      /never be delivered.*\nnothing was moved; add --yes to move 2 positions of queue senders/,
+    )
+    const group = (await cli.json(['group', 'info', 'senders', '-o', 'json'])) as { type: string; lag: number }
+    assert.deepEqual([group.type, group.lag], ['share', 5])
+    await cli.text(['group', 'reset', 'senders', '--to-latest', '--yes'])
+    const { ready, locked, delayed, blocked } = await mail.info()
+    assert.deepEqual([ready, locked, delayed, blocked], [0, 0, 0, 0])
+    await mail.close()
+    await cli.text(['queue', 'rm', 'senders', '--yes'])
+    assert.deepEqual(await cli.json(['group', 'ls', '-o', 'json']), [])
+  })
+
+  it('shows the members of share and streams groups, and says what does not apply to them', async () => {
+    await cluster.createTopic('tides', { partitions: 2 })
+    const leader = await cluster.writerOf('__consumer_offsets', 0)
+    await using client = await KafkaClient.connect(Number(cluster.broker(leader).bootstrap.split(':')[1]))
+    const member = { memberId: 'one', memberEpoch: 0 }
+    const share = await client.call(apis.shareGroupHeartbeat, 1, {
+      groupId: 'sharers',
+      ...member,
+      subscribedTopicNames: ['tides'],
+    })
+    assert.equal(share.errorCode, 0)
+    const resources = [
+      {
+        resourceType: 32,
+        resourceName: 'app',
+        configs: [{ name: 'streams.initial.rebalance.delay.ms', configOperation: 0, value: '0' }],
+      },
+    ]
+    await client.call(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
+    const subtopology = {
+      subtopologyId: '0',
+      sourceTopics: ['tides'],
+      sourceTopicRegex: [],
+      stateChangelogTopics: [],
+      repartitionSinkTopics: [],
+      repartitionSourceTopics: [],
+      copartitionGroups: [],
+    }
+    const streams = await client.call(apis.streamsGroupHeartbeat, 0, {
+      groupId: 'app',
+      ...member,
+      rebalanceTimeoutMs: 60_000,
+      processId: 'process',
+      topology: { epoch: 0, subtopologies: [subtopology] },
+      activeTasks: [],
+      standbyTasks: [],
+      warmupTasks: [],
+    })
+    assert.equal(streams.errorCode, 0)
+    const [sharers, app, reset, retry] = await Promise.all([
+      cli.text(['group', 'info', 'sharers']),
+      cli.text(['group', 'info', 'app']),
+      cli.run(['queue', 'reset', 'sharers', '--to-earliest']),
+      cli.run(['queue', 'retry', 'app']),
+    ])
+    assert.match(sharers, /^sharers {2}Stable, share group, .*1 member.*\n\n.*\none .* tides:0,1\n/)
+    assert.match(app, /streams group.*\n\n.*ACTIVE TASKS.*\none .* 0_0,0_1 +- +tides:0,1\n/)
+    assert.match(reset.stderr, /has a member .* reset only while it is empty/)
+    assert.match(retry.stderr, /app is a streams group, not a queue/)
+  })
+})
