@@ -301,7 +301,7 @@ export class Broker implements AsyncDisposable {
     const forwarder = calls === null ? null : new Forwarder({ storage, clock, calls })
     if (forwarder !== null && storage.clusterClock != null)
       storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
-    const queueStore = new RoutedQueueStore({ storage, groups, forwarder })
+    const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
     const markers = new MarkerWriter({ storage, groups })
     const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
     this.#leftOpen = new LeftOpen({ storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal })

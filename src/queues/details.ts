@@ -24,6 +24,8 @@ export function assignmentOf(from: number, to: number, flags: number, dueMs: num
   return { from, to, deliveryCount: flags >>> 2, dueMs, dead: causes[flags & 3] ?? null }
 }
 
+export type RunVisitor = (from: number, to: number, flags: number, dueMs: number) => void
+
 const rowBytes = 12
 const pageOverheadBytes = 800
 
@@ -67,6 +69,25 @@ export class DetailColumns {
       yield run
       at = run.to
     }
+  }
+
+  /** Visits the runs of a page that have details, in order. It allocates nothing for a run, unlike `runs`. */
+  eachRun(number: number, visit: RunVisitor): void {
+    this.#pages.get(number)?.eachRun(visit)
+  }
+
+  /** Fills a page that has no details yet. `read` must add runs in ascending order, and about `rows` offsets in all. */
+  fill(number: number, rows: number, read: (add: RunVisitor) => void): void {
+    const page = new Columns(number * pageSize, Math.min(Math.max(rows, 4), pageSize))
+    let earliestMs = none
+    read((from, to, flags, dueMs) => {
+      page.append(from - page.base, to - page.base, flags, dueMs)
+      if (dueMs > 0 && dueMs < earliestMs) earliestMs = dueMs
+    })
+    if (page.usedCount === 0) return
+    this.#pages.set(number, page)
+    if (earliestMs !== none) this.#byDueTime.set(page, earliestMs)
+    this.#account(page, 1)
   }
 
   *deadRanges(): Generator<Range> {
@@ -147,12 +168,15 @@ class Columns implements Timed {
   timedCount = 0
   deadCount = 0
   #length = 0
-  #indexes = new Uint16Array(4)
-  #flags = new Uint16Array(4)
-  #dueMs = new Float64Array(4)
+  #indexes: Uint16Array
+  #flags: Uint16Array
+  #dueMs: Float64Array
 
-  constructor(base: number) {
+  constructor(base: number, capacity = 4) {
     this.base = base
+    this.#indexes = new Uint16Array(capacity)
+    this.#flags = new Uint16Array(capacity)
+    this.#dueMs = new Float64Array(capacity)
   }
 
   get capacity(): number {
@@ -174,6 +198,25 @@ class Columns implements Timed {
     return assignmentOf(this.base + from, this.base + end, 0, 0)
   }
 
+  eachRun(visit: RunVisitor): void {
+    const [indexes, flags, dueMs] = [this.#indexes, this.#flags, this.#dueMs]
+    for (let row = 0, end = 1; row < this.#length; row = end++) {
+      if (!this.#isUsed(row)) continue
+      const first = indexes[row] as number
+      for (; end < this.#length; end++)
+        if (indexes[end] !== first + end - row || flags[end] !== flags[row] || dueMs[end] !== dueMs[row]) break
+      visit(this.base + first, this.base + first + end - row, flags[row] as number, dueMs[row] as number)
+    }
+  }
+
+  /** The range lies behind all rows. */
+  append(from: number, to: number, flags: number, dueMs: number): void {
+    const first = this.#length
+    if (first + to - from > this.capacity) this.#resize(first + to - from)
+    this.#length += to - from
+    this.#write(first, from, to, flags, dueMs)
+  }
+
   set(from: number, to: number, flags: number, dueMs: number): void {
     const first = this.#rowOf(from)
     const last = this.#rowOf(to)
@@ -184,6 +227,10 @@ class Columns implements Timed {
       for (const column of [this.#indexes, this.#flags, this.#dueMs])
         column.copyWithin(last + added, last, this.#length)
     this.#length += added
+    this.#write(first, from, to, flags, dueMs)
+  }
+
+  #write(first: number, from: number, to: number, flags: number, dueMs: number): void {
     for (let row = first, index = from; index < to; row++, index++) {
       this.#indexes[row] = index
       this.#flags[row] = flags

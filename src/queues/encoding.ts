@@ -8,7 +8,7 @@ import { flattenRope, ropeOf } from '../base/rope.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 import { WireReader } from '../wire/reader.ts'
 import { WireWriter } from '../wire/writer.ts'
-import { assignmentOf, dueMsMax, flagsMax, flagsOf, isPlain } from './details.ts'
+import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './details.ts'
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
 import type { Assignment, Change, Range, Totals } from './types.ts'
@@ -25,7 +25,9 @@ export function encodeChange(change: Change): Buffer {
     writer.varlong(change.finished.length)
     let end = 0
     for (const range of change.finished) end = writeRange(writer, range, end)
-    writeAssignments(writer, change.assigned, 0)
+    writer.varlong(change.assigned.length)
+    const write = assignmentWriter(writer, 0)
+    for (const run of change.assigned) write(run.from, run.to, flagsOf(run), run.dueMs)
   })
 }
 
@@ -36,7 +38,10 @@ export function decodeChange(bytes: Buffer): Change {
     const finished: Range[] = []
     for (let left = readNumber(reader); left > 0; left--)
       finished.push(readRange(reader, finished.at(-1)?.to ?? 0, frontier))
-    const assigned = readAssignments(reader, 0, frontier)
+    const assigned: Assignment[] = []
+    readAssignments(reader, readNumber(reader), { from: 0, to: frontier }, (from, to, flags, dueMs) => {
+      assigned.push(assignmentOf(from, to, flags, dueMs))
+    })
     const all = [...finished, ...assigned].sort((a, b) => a.from - b.from)
     check(
       countOf(uncovered({ from: 0, to: frontier }, all)) === frontier - countOf(all),
@@ -53,6 +58,12 @@ export function encodeState(state: QueueState): Buffer[] {
 
 /** Refuses a state that lacks a page, because its offsets would count as finished. */
 export function decodeState(parts: readonly Buffer[]): QueueState {
+  const steps = decodeStateInSteps(parts)
+  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
+}
+
+/** Yields the size of each page that it has decoded, so that the caller can let other work run. */
+export function* decodeStateInSteps(parts: readonly Buffer[]): Generator<number, QueueState> {
   const [head = Buffer.alloc(0), ...pages] = parts
   const { state, pageCount } = open('head', head, reader => {
     const state = new QueueState(readNumber(reader))
@@ -61,7 +72,10 @@ export function decodeState(parts: readonly Buffer[]): QueueState {
   })
   if (pages.length !== pageCount)
     throw new TidelogError('CORRUPT', `the state of a queue has ${pages.length} pages instead of ${pageCount}`)
-  for (const page of pages) open('page', page, reader => readPage(reader, state))
+  for (const page of pages) {
+    open('page', page, reader => readPage(reader, state))
+    yield page.length
+  }
   return state
 }
 
@@ -76,11 +90,13 @@ export function encodeHead(state: QueueState): Buffer {
 export function encodePage(state: QueueState, number: number): Buffer {
   const base = number * pageSize
   const runs = [...state.unfinished.ranges(base, base + pageSize)]
-  const details = [...state.details.runs(base, base + pageSize)].filter(run => !isPlain(run))
+  let count = 0
+  state.details.eachRun(number, () => count++)
   return seal('page', writer => {
     writer.varlong(number)
     writeOffsets(writer, runs, base)
-    writeAssignments(writer, details, base)
+    writer.varlong(count)
+    state.details.eachRun(number, assignmentWriter(writer, base))
   })
 }
 
@@ -96,10 +112,15 @@ function readPage(reader: WireReader, state: QueueState): void {
     reached = to
   }
   check(reached > base, 'it is empty')
-  for (const run of readAssignments(reader, base, end)) {
-    check(state.unfinished.nextAbsent(run.from, run.to) === run.to, 'a finished offset has details')
-    state.details.set(run.from, run.to, run)
-  }
+  const count = readNumber(reader)
+  let unfinishedTo = base
+  state.details.fill(number, count, add =>
+    readAssignments(reader, count, { from: base, to: end }, (from, to, flags, dueMs) => {
+      if (to > unfinishedTo) unfinishedTo = state.unfinished.nextAbsent(from, end)
+      check(to <= unfinishedTo, 'a finished offset has details')
+      add(from, to, flags, dueMs)
+    }),
+  )
 }
 
 /** Writes the smallest of the three forms. */
@@ -148,30 +169,30 @@ function readOffsets(reader: WireReader, base: number): Range[] {
   return runs
 }
 
-function writeAssignments(writer: WireWriter, assignments: readonly Assignment[], start: number): void {
-  writer.varlong(assignments.length)
-  let end = start
-  let dueMs = 0
-  for (const assignment of assignments) {
-    end = writeRange(writer, assignment, end)
-    writer.varlong(flagsOf(assignment))
-    writer.varlong(assignment.dueMs - dueMs)
-    dueMs = assignment.dueMs
+/** A page may have 16,384 assignments and a state millions, so neither this nor `readAssignments` makes an object for one. */
+function assignmentWriter(writer: WireWriter, start: number): RunVisitor {
+  const last = { to: start, dueMs: 0 }
+  return (from, to, flags, dueMs) => {
+    writer.varlong(from - last.to)
+    writer.varlong(to - from)
+    writer.varlong(flags)
+    writer.varlong(dueMs - last.dueMs)
+    last.to = to
+    last.dueMs = dueMs
   }
 }
 
-function readAssignments(reader: WireReader, start: number, limit: number): Assignment[] {
-  const assignments: Assignment[] = []
-  for (let left = readNumber(reader); left > 0; left--) {
-    const previous = assignments.at(-1)
-    const { from, to } = readRange(reader, previous?.to ?? start, limit)
+function readAssignments(reader: WireReader, count: number, within: Range, visit: RunVisitor): void {
+  for (let left = count, to = within.from, dueMs = 0; left > 0; left--) {
+    const from = to + readNumber(reader)
+    to = from + readNumber(reader)
+    check(from < to && to <= within.to, 'a range is empty or passes the frontier')
     const flags = readNumber(reader)
-    const dueMs = (previous?.dueMs ?? 0) + reader.varlong()
+    dueMs += reader.varlong()
     check(flags <= flagsMax && flags % 4 !== 3, 'a delivery count or dead-letter mark is out of range')
     check(dueMs >= 0 && dueMs <= (flags % 4 === 0 ? dueMsMax : 0), 'a due time is out of range')
-    assignments.push(assignmentOf(from, to, flags, dueMs))
+    visit(from, to, flags, dueMs)
   }
-  return assignments
 }
 
 /** Returns the range's end, from which the next one counts. */

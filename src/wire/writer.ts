@@ -107,6 +107,11 @@ export class WireWriter {
   /** A zigzag varint of a safe integer. */
   varlong(value: number): void {
     invariant(Number.isSafeInteger(value), 'a varlong is written from a whole number below 2^53')
+    if ((value | 0) === value) {
+      // The same bytes, without division.
+      this.uvarint(((value << 1) ^ (value >> 31)) >>> 0)
+      return
+    }
     // The lowest seven bits first, as twice the value may be beyond what a number holds exactly.
     const magnitude = value < 0 ? -(value + 1) : value
     let rest = Math.floor(magnitude / 64)

@@ -221,3 +221,18 @@ test('a quota for the alias of a certificate applies, and comes before the defau
   assert.equal(broker.door('User:a').owedMs(['producer_byte_rate']), 0)
   assert.ok(broker.door('User:a', '', 'User:emailAddress=a@b').owedMs(['producer_byte_rate']) > 0)
 })
+
+test('a take from a queue counts for the consumer quota of its caller, and an empty one does not', async () => {
+  const { set, storage, broker } = world()
+  storage.add('jobs')
+  await set({ user: 'ada' }, 1_000, 'consumer_byte_rate')
+  const door = broker.door('User:ada')
+  const take = async () => {
+    const taken = await door.queues.take({ groupId: 'workers', topic: 'jobs' })
+    return [taken.error === 'NONE' && taken.records.length, Math.round(door.owedMs(['consumer_byte_rate']) / 1000)]
+  }
+  assert.deepEqual(await take(), [0, 0])
+  await door.produce('jobs', 0, [{ value: Buffer.alloc(14_000) }])
+  assert.deepEqual(await take(), [1, 4])
+  assert.equal(broker.door('User:another').owedMs(['consumer_byte_rate']), 0)
+})

@@ -6,7 +6,9 @@ import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
-import { decodeState } from '../../queues/encoding.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import { decodeStateInSteps } from '../../queues/encoding.ts'
+import type { QueueState } from '../../queues/state.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -29,6 +31,7 @@ import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQ
 
 export interface RoutedQueueStoreParts {
   readonly storage: Storage
+  readonly clock: Clock
   readonly groups: GroupCoordinator
   /** Null on a standalone node. */
   readonly forwarder: Forwarder | null
@@ -38,6 +41,8 @@ type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
 
 const waitMs = 10_000
 const fenceWaitMs = 1_000
+/** About 30,000 due times. */
+const decodedBytesPerStep = 256 << 10
 const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 
 export class RoutedQueueStore implements QueueStore {
@@ -60,7 +65,7 @@ export class RoutedQueueStore implements QueueStore {
     while (!isRefused(portion)) {
       const { ownerEpoch, nextPage } = portion
       for (const part of portion.parts) parts.push(part)
-      if (nextPage < 0) return { error: 'NONE', ownerEpoch, state: decodeState(parts) }
+      if (nextPage < 0) return { error: 'NONE', ownerEpoch, state: await this.#decode(parts) }
       portion = this.#isLocal(groupId)
         ? await this.local.portion(groupId, request, ownerEpoch, nextPage)
         : portionOf(await this.#ask(groupId, readQueueApi, { groupId, ...request, ownerEpoch, fromPage: nextPage }))
@@ -122,6 +127,17 @@ export class RoutedQueueStore implements QueueStore {
   /** A coordinator has fenced queues of partitions that this node leads. */
   fenced(groupId: string, queues: readonly FencedQueue[]): void {
     for (const listener of [...this.#listeners]) listener(groupId, queues)
+  }
+
+  async #decode(parts: readonly Buffer[]): Promise<QueueState> {
+    const steps = decodeStateInSteps(parts)
+    for (let bytes = 0, step = steps.next(); ; step = steps.next()) {
+      if (step.done === true) return step.value
+      bytes += step.value
+      if (bytes < decodedBytesPerStep) continue
+      bytes = 0
+      await sleep(this.#parts.clock, 0)
+    }
   }
 
   async #claim(groupId: string, request: LoadRequest): Promise<Portion | Refused> {

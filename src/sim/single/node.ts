@@ -133,7 +133,7 @@ function textDoor(
 ): TextDoor {
   const fetchWaits = new FetchWaits(clock)
   const routing = new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits })
-  const queueStore = new RoutedQueueStore({ storage: engine, groups: parts.groups, forwarder: null })
+  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: parts.groups, forwarder: null })
   const fail = (error: unknown) => onFailure(error as Error)
   const nodeQueues = new NodeQueues({
     storage: engine,
