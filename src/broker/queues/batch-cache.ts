@@ -1,6 +1,7 @@
 /**
  * Reads partitions for queues, and keeps what it read for a few seconds: workers take the records of a batch one by one, and must not
- * each read and decompress all of it. All groups share it. Committed batches never change, so nothing here becomes wrong.
+ * each read and decompress all of it. All groups share it. Committed batches change only if a partition
+ * loses its tail, so what was read in a former leader epoch is not used.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -29,6 +30,11 @@ interface Entry extends BatchRange {
   bytes: number
 }
 
+interface EpochEntries {
+  readonly leaderEpoch: number
+  readonly entries: Entry[]
+}
+
 const bytesMax = 32 << 20
 const keepMs = 5_000
 /** Estimates of the memory besides the stored bytes. */
@@ -39,8 +45,8 @@ const recordBytes = 16
 export class BatchCache {
   readonly #clock: Clock
   readonly #compute: Compute
-  readonly #uncommitted = new WeakMap<PartitionStore, Entry[]>()
-  readonly #committed = new WeakMap<PartitionStore, Entry[]>()
+  readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
+  readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
   /** The oldest first. */
   readonly #entries = new Set<Entry>()
   #bytes = 0
@@ -63,14 +69,14 @@ export class BatchCache {
     offset: number,
     bytesWanted: number,
   ): Promise<BatchRange | ReadMiss> {
+    const siblings = this.#entriesOf(partition, isCommitted)
     const wanted = wantedFrom(partition, offset as Offset, bytesWanted, { isCommitted })
     const [found] = (await readInOrder([wanted], bytesWanted, new Set())) as [Found]
     try {
       if (found.error !== 'NONE') return found.error
+      if (siblings !== this.#entriesOf(partition, isCommitted)) return 'NOT_LEADER_OR_FOLLOWER'
       if (found.records.length === 0) return found.isLate === true ? 'late' : 'empty'
-      return (
-        this.find(partition, isCommitted, offset) ?? this.#add(this.#entriesOf(partition, isCommitted), offset, found)
-      )
+      return this.find(partition, isCommitted, offset) ?? this.#add(siblings, offset, found)
     } finally {
       found.release?.()
     }
@@ -134,11 +140,10 @@ export class BatchCache {
 
   #entriesOf(partition: PartitionStore, isCommitted: boolean): Entry[] {
     const all = isCommitted ? this.#committed : this.#uncommitted
-    let entries = all.get(partition)
-    if (entries === undefined) {
-      entries = []
-      all.set(partition, entries)
-    }
+    const known = all.get(partition)
+    if (known?.leaderEpoch === partition.leaderEpoch) return known.entries
+    const entries: Entry[] = []
+    all.set(partition, { leaderEpoch: partition.leaderEpoch, entries })
     return entries
   }
 }

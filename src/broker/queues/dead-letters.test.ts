@@ -44,14 +44,15 @@ test("letters have Kafka's headers, go to the source partition modulo the count,
       `delivery.count=${count}`,
       `message=${message}`,
     ].map(text => `__dlq.errors.${text}`)
+  const origin = `tidelog-origin=${world.partition(3).topicId}:0`
   assert.deepEqual(
     (await letters(world, 1)).map(({ key, value, headers }) => [
       `${key} ${value}`,
       ...headers.map(header => `${header.key}=${header.value}`),
     ]),
     [
-      ['k a', 'own=x', ...facts(0, 1, 'Offset rejected by client.')],
-      ['null null', ...facts(1, 2, 'Offset delivery count exceeded the threshold.')],
+      ['k a', 'own=x', ...facts(0, 1, 'Offset rejected by client.'), origin],
+      ['null null', ...facts(1, 2, 'Offset delivery count exceeded the threshold.'), origin],
     ],
   )
   assert.partialDeepStrictEqual(await world.counts(3), { startOffset: 2, dead: 2, deadLettersWaiting: 0 })

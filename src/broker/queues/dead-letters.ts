@@ -30,6 +30,7 @@ export interface DeadLetterParts {
 interface Source {
   readonly groupId: string
   readonly partition: PartitionStore
+  readonly leaderEpoch: number
   readonly core: Queue
   readonly reader: QueueReader
   readonly config: ShareGroupConfig
@@ -43,9 +44,13 @@ export interface LetterAddress {
   readonly topic: string
   readonly partition: number
   readonly offset: number
+  /** Null for a letter that Kafka wrote. */
+  readonly origin: { readonly topicId: string; readonly leaderEpoch: number } | null
 }
 
 const headerPrefix = '__dlq.errors.'
+/** Kafka's headers cannot tell a record from a later one with its offset, in a topic that was created again or has lost its tail. */
+const originHeader = 'tidelog-origin'
 const enableConfig = 'errors.deadletterqueue.group.enable'
 /** Kafka's words, which programs that read letters may compare. */
 const causeTexts: Record<DeadCause, string> = {
@@ -154,8 +159,8 @@ export class DeadLetterWriter {
   }
 
   #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {
-    const { groupId, partition } = this.#source
-    const own = record?.headers.filter(({ key }) => !key.startsWith(headerPrefix)) ?? []
+    const { groupId, partition, leaderEpoch } = this.#source
+    const own = record?.headers.filter(({ key }) => !key.startsWith(headerPrefix) && key !== originHeader) ?? []
     const facts = {
       topic: this.#topicName,
       partition: partition.index,
@@ -171,6 +176,7 @@ export class DeadLetterWriter {
       headers: [
         ...own.map(({ key, value }) => [key, value] as const),
         ...Object.entries(facts).map(([name, value]) => [headerPrefix + name, String(value)] as const),
+        [originHeader, `${partition.topicId}:${leaderEpoch}`],
       ],
     }
   }
@@ -181,7 +187,10 @@ export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
   const text = (name: string) => headers.findLast(({ key }) => key === headerPrefix + name)?.value?.toString() ?? ''
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
-  return { groupId, topic, partition: Number(partition), offset: Number(offset) }
+  const originText = headers.findLast(({ key }) => key === originHeader)?.value?.toString() ?? ''
+  const [, topicId, leaderEpoch] = /^([0-9a-f]{32}):(\d{1,10})$/.exec(originText) ?? []
+  const origin = topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch) }
+  return { groupId, topic, partition: Number(partition), offset: Number(offset), origin }
 }
 
 /** At least what it takes in a batch. */

@@ -1,11 +1,13 @@
 /** Everything about queues in one node, put together for the broker. docs/internals/queues.md has the overview. */
 import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
+import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, Leaders } from './leaders.ts'
+import { LetterSweep } from './letter-sweep.ts'
 import { LoadedQueues, type LoadedQueuesParts } from './loaded-queues.ts'
 import { itemsMax, withAction } from './messages.ts'
 import { ReceiptLeader } from './receipt-leader.ts'
@@ -15,6 +17,7 @@ import { ShareSessions } from './share-sessions.ts'
 import { type PooledTake, TakePool } from './take-pool.ts'
 
 export interface NodeQueuesParts extends Omit<LoadedQueuesParts, 'fail'> {
+  readonly store: RoutedQueueStore
   /** Null on a standalone node. */
   readonly forwarder: Forwarder | null
   /** Told of a mistake of the program; the caller gets UNKNOWN_SERVER_ERROR. */
@@ -39,6 +42,7 @@ export class NodeQueues {
   readonly #parts: NodeQueuesParts
   readonly #service: QueueServiceParts
   readonly #pools = new Map<string, TakePool>()
+  readonly #letterSweep: LetterSweep
   readonly #unsubscribe: () => void
   #sweepAtSize = poolsKept
   #waiting = 0
@@ -74,7 +78,10 @@ export class NodeQueues {
         return failed
       },
     }
+    const fail = (error: unknown) => this.#report(error)
+    this.#letterSweep = new LetterSweep({ ...this.#service, clock, coordinated: store.local, fail })
     this.#unsubscribe = storage.onChange(() => {
+      this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
     })
   }
@@ -92,6 +99,7 @@ export class NodeQueues {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()
+    this.#letterSweep.close()
     for (const pool of this.#pools.values()) pool.endAll(stopping)
     await this.loaded.close()
   }

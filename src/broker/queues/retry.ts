@@ -5,10 +5,11 @@
  * two retries run at once. A letter is accepted after its record is unfinished, so a crash between the two repeats its retry.
  */
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
-import { addressOf } from './dead-letters.ts'
+import { addressOf, type LetterAddress } from './dead-letters.ts'
 import { failureIn, type Leaders, leaderSilent } from './leaders.ts'
 import { withAction } from './messages.ts'
 
@@ -94,6 +95,8 @@ class Retry {
   /** Adds the letters that need no further retry to `handled`. */
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
     const { storage, leaders, refuseSource } = this.#parts
+    // A letter is skipped for good if this node does not know its topic.
+    if (letters.length > 0 && !(await storage.catchUp())) return leaderSilent
     const named = new Map<string, Named>()
     for (const letter of letters) {
       const address = addressOf(letter)
@@ -106,7 +109,7 @@ class Retry {
       if (refusal !== null) return refusal
       const { partition, offset } = address
       const topic = storage.topicByName(address.topic)
-      if (topic?.partitions[partition] === undefined) {
+      if (topic === undefined || !hasRecord(topic, address)) {
         this.skipped++
         handled.add(letter)
         continue
@@ -139,4 +142,12 @@ class Retry {
     const message = 'It was not stored which letters were retried; the next retry may repeat some.'
     return failureIn(response) ?? (code === undefined ? null : failure(kafkaErrorName(code), message))
   }
+}
+
+/** False if the letter's record is gone, and another may have its offset. */
+function hasRecord(topic: Topic, { partition: index, offset, origin }: LetterAddress): boolean {
+  const partition = topic.partitions[index]
+  if (partition === undefined || origin === null) return partition !== undefined
+  const end = endOfFormerEpoch(partition, origin.leaderEpoch)
+  return origin.topicId === topic.id && (end === null || offset < end)
 }

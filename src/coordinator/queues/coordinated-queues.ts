@@ -38,16 +38,15 @@ export class CoordinatedQueues {
     const storage = this.#storage
     const refused = invalidGroupId(groupId) ?? (await this.requireLevel(groupId))
     if (refused !== null) return refused
-    // The leader may have heard of a new partition before this node.
-    if (this.#partitionRefusal(asked) !== null && !(await storage.catchUp()))
-      return refusal('COORDINATOR_NOT_AVAILABLE')
+    const leaderEpoch = () => storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? -1
+    // The leader may have heard of a new partition, or of where its epoch begins, before this node.
+    if (leaderEpoch() < asked.leaderEpoch && !(await storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
     return this.#groups.ask<ShareGroup, Portion>(shareKind, {
       groupId,
       creates: true,
       run: ({ queues }, step, request) => {
-        const current = storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? 0
         const why =
-          this.#partitionRefusal(asked) ?? (asked.leaderEpoch < current ? refusal('FENCED_LEADER_EPOCH') : null)
+          this.#partitionRefusal(asked) ?? (asked.leaderEpoch < leaderEpoch() ? refusal('FENCED_LEADER_EPOCH') : null)
         if (why === null) queues.claim(step, request, asked)
         else step.respond(request, why)
       },
@@ -76,6 +75,18 @@ export class CoordinatedQueues {
     return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', queues: found }
   }
 
+  /** The queues of this node's groups that have dead letters to write. */
+  async withPendingLetters(): Promise<(QueueId & { readonly groupId: string })[]> {
+    const pending = []
+    for (const { groupId, type } of (await this.#groups.list()).groups) {
+      if (type !== shareKind.type) continue
+      const found = await this.#groups.read(shareKind, groupId, ({ queues }) => [...queues.states()])
+      for (const { topicId, partition, state } of isRefused(found) ? [] : found)
+        if (state.details.deadCount > 0) pending.push({ groupId, topicId, partition })
+    }
+    return pending
+  }
+
   /** Only a group without members can be reset. `resetsOf` is called when that is certain. */
   async reset(
     groupId: string,
@@ -84,6 +95,8 @@ export class CoordinatedQueues {
   ): Promise<Fenced | Refused> {
     const refused = invalidGroupId(groupId) ?? (creates ? await this.requireLevel(groupId) : null)
     if (refused !== null) return refused
+    // A reset is stored with the partition's leader epoch.
+    if (!(await this.#storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
     return this.#groups.ask<ShareGroup, Fenced>(shareKind, {
       groupId,
       creates,

@@ -110,6 +110,17 @@ export function assemble(pieces: Piece[], piece: Piece): Entry | null {
   return { ...piece, payload: Buffer.concat(pieces.splice(0).map(({ payload }) => payload)) }
 }
 
+/** The payload of an `owner` entry: the offset at which the state is cut back, if any. */
+export function encodeCut(end: Offset | null): Buffer {
+  const to = new WireWriter(16)
+  if (end !== null) to.int64(end)
+  return Buffer.concat(to.finish().chunks)
+}
+
+export function decodeCut(payload: Buffer): Offset | null {
+  return payload.length === 8 ? (Math.max(Number(payload.readBigInt64BE()), 0) as Offset) : null
+}
+
 /** A snapshot's payload: the head and the pages of a state, each after its length. */
 export function joinParts(parts: readonly Buffer[]): Buffer {
   return Buffer.concat(

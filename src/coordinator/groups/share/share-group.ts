@@ -1,6 +1,7 @@
 /** A share group: its queues, and members that consume them. It has no committed offsets, never expires and never changes its kind. */
 
 import { offsetsTopicName } from '../../../config/topic-names.ts'
+import { endOfFormerEpoch } from '../../../engine/api/epoch-end.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -12,6 +13,7 @@ import type { GroupState } from '../model/requests.ts'
 import { type ShareDetails, shareTables } from './member-records.ts'
 import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
+import type { QueueId } from './queue-store.ts'
 import { StoredQueues, type StoredQueuesParts } from './stored-queues.ts'
 
 export const shareKind: GroupKind<ShareGroup> = {
@@ -122,6 +124,7 @@ const epochsPerLeaderEpoch = 2 ** 21
 
 function queueParts(groupId: string, storage: Storage): StoredQueuesParts {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
+  const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {
     // The log's end outlasts deleted groups. A restore moves it back, but raises the leader epoch by far more.
     nextEpoch() {
@@ -131,5 +134,10 @@ function queueParts(groupId: string, storage: Storage): StoredQueuesParts {
     },
     pieceBytesMax: () => Math.min(pieceBytesMax, Math.ceil(topic().settings.maxMessageBytes / 2)),
     hasTopic: topicId => storage.topicById(topicId) !== undefined,
+    leaderEpochOf: id => partitionOf(id)?.leaderEpoch ?? -1,
+    endOfEpoch(id, leaderEpoch) {
+      const partition = partitionOf(id)
+      return partition === undefined ? null : endOfFormerEpoch(partition, leaderEpoch)
+    },
   }
 }

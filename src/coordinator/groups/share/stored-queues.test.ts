@@ -127,7 +127,13 @@ class Walk {
 
   #load(): StoredQueues {
     // Pieces of a few bytes split every entry.
-    const parts = { nextEpoch: () => this.#logEnd + 1, pieceBytesMax: () => 14, hasTopic: () => true }
+    const parts = {
+      nextEpoch: () => this.#logEnd + 1,
+      pieceBytesMax: () => 14,
+      hasTopic: () => true,
+      leaderEpochOf: () => -1,
+      endOfEpoch: () => null,
+    }
     const queues = new StoredQueues('g', parts)
     for (const record of this.#log) queues.apply(record)
     queues.loaded(this.#step)

@@ -15,8 +15,10 @@ import { type Pending, type Refused, refusal, type Step } from '../model/members
 import { EncodedState } from './encoded-state.ts'
 import {
   assemble,
+  decodeCut,
   decodePiece,
   type Entry,
+  encodeCut,
   encodeEntry,
   joinParts,
   type Piece,
@@ -33,6 +35,10 @@ export interface StoredQueuesParts {
   readonly nextEpoch: () => number
   readonly pieceBytesMax: () => number
   readonly hasTopic: (topicId: TopicId) => boolean
+  /** The partition's current leader epoch; -1 if it is gone. */
+  readonly leaderEpochOf: (id: QueueId) => number
+  /** Where the partition's records of that leader epoch end; null if no later one has begun. */
+  readonly endOfEpoch: (id: QueueId, leaderEpoch: number) => Offset | null
 }
 
 /** Some of a state: its head, unless it continues an earlier portion, and pages. */
@@ -80,7 +86,6 @@ interface Slot extends QueueId {
 
 const noOwner = 0
 const portionBytes = 1 << 20
-const noBytes = Buffer.alloc(0)
 /** Kafka's clients retry this without looking for another coordinator. */
 const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
@@ -115,9 +120,15 @@ export class StoredQueues {
     const slot = known ?? this.#add(asked)
     const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
     const isSnapshot = slot.durable === null || slot.doubt !== false
+    const former = slot.durable
     const records = isSnapshot
-      ? this.#snapshot(slot, { ...owner, content: slot.durable?.content ?? beginningAt(asked.start ?? 0) })
-      : this.#records(slot, { ...owner, type: 'owner', start: 0, payload: noBytes })
+      ? this.#snapshot(slot, former ?? { ...owner, content: beginningAt(asked.start ?? 0) })
+      : []
+    if (former !== null) {
+      // The former owner may have seen records that are lost by now. The entry cuts them off, also of a change that is ahead of it.
+      const end = former.leaderEpoch < asked.leaderEpoch ? this.#parts.endOfEpoch(slot, former.leaderEpoch) : null
+      append(records, this.#records(slot, { ...owner, type: 'owner', start: 0, payload: encodeCut(end) }))
+    }
     slot.isFencing = true
     this.#write(step, request, records, error => {
       slot.isFencing = false
@@ -187,8 +198,9 @@ export class StoredQueues {
       const slot = this.#slots.get(nameOf(reset)) ?? (start === null ? null : this.#add(reset))
       if (slot === null) continue
       const ownerEpoch = this.#nextEpoch(slot)
-      // The leader epoch stays, so that a former leader cannot load the queue after the reset.
-      const owner = { ownerEpoch, leaderEpoch: slot.durable?.leaderEpoch ?? -1, round: 0 }
+      // The start is an offset of the current leader epoch, and a former leader must not load the queue after the reset.
+      const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#parts.leaderEpochOf(slot))
+      const owner = { ownerEpoch, leaderEpoch, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
       else append(records, this.#snapshot(slot, { ...owner, content: beginningAt(start) }))
       slot.isFencing = true
@@ -356,6 +368,8 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
   }
   if (durable === null) return false
   if (type === 'owner') {
+    const end = decodeCut(payload)
+    if (end !== null) durable.content.cutBack(end)
     slot.durable = { content: durable.content, ownerEpoch, leaderEpoch, round }
     return true
   }

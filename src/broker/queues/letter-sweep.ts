@@ -1,0 +1,58 @@
+/**
+ * A leader loads a queue only when somebody uses it, so after a restart or a move its pending dead letters could wait for ever. The
+ * coordinator knows of them, and has the leaders load those queues.
+ */
+import type { CoordinatedQueues } from '../../coordinator/queues/coordinated-queues.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Leaders } from './leaders.ts'
+
+export interface LetterSweepParts {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly coordinated: CoordinatedQueues
+  readonly leaders: Leaders
+  readonly fail: (error: unknown) => void
+}
+
+const sweepMs = 10_000
+const requestsMax = 16
+
+export class LetterSweep {
+  readonly #parts: LetterSweepParts
+  /** Stays set during a sweep. */
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(parts: LetterSweepParts) {
+    this.#parts = parts
+    this.arm()
+  }
+
+  /** To be called after the metadata changed: a cluster below the queues' feature level needs no timer. */
+  arm(): void {
+    const { storage, clock, fail } = this.#parts
+    if (this.#timer !== null || this.#isClosed || !groupConfigsOf(storage).hasLevel) return
+    this.#timer = clock.setTimer(sweepMs, async () => {
+      await this.#sweep().catch(fail)
+      this.#timer = null
+      this.arm()
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  async #sweep(): Promise<void> {
+    const { coordinated, leaders } = this.#parts
+    const pending = (await coordinated.withPendingLetters()).values()
+    const describeNext = async () => {
+      for (const { partition, ...queue } of pending)
+        if (!this.#isClosed) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })
+    }
+    await Promise.all(Array.from({ length: requestsMax }, describeNext))
+  }
+}

@@ -1,0 +1,75 @@
+/** Queues whose partition or topic loses records, so that other records get their offsets; and letters that nobody asks for. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
+import { groupId, ok, QueueWorld, topic, valuesOf } from './testing/queue-world.ts'
+
+const dlq = 'dlq.jobs'
+const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }
+const group = { 'errors.deadletterqueue.topic.name': dlq }
+
+function loseTail(world: QueueWorld, from: number, leader = 1): void {
+  world.partition().highWatermark = from as Offset
+  world.cluster.lead(topic, 0, leader, false)
+}
+
+test('records that get the offsets of lost ones are delivered, however late the queue is loaded', async () => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  for (const value of ['accepted', 'held', 'lost', 'lost too']) await world.add([value])
+  await world.acknowledge((await world.take()).filter(({ offset }) => offset !== 1))
+  loseTail(world, 2)
+  await world.add(['x', 'y', 'z'])
+  const records = await world.take({ waitMs: 1000 })
+  assert.deepEqual(valuesOf(records), ['held', 'x', 'y', 'z'])
+  await world.acknowledge([records[1]!])
+  await world.restart()
+  world.cluster.lead(topic, 0, 2)
+  assert.deepEqual(valuesOf(await world.take({ waitMs: 1000 })), ['held', 'y', 'z'])
+})
+
+test('a reset to an offset of a later leader is not taken for a lost tail', async () => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  await world.add(['a'])
+  await world.acknowledge(await world.take())
+  world.cluster.lead(topic, 0, 2)
+  await world.add(['skipped', 'b'])
+  const reset = { topicId: world.partition().topicId, partition: 0, start: 2 as Offset }
+  await world.until(world.broker().queueStore.local.reset(groupId, false, () => [reset]))
+  assert.deepEqual(valuesOf(await world.take()), ['b'])
+})
+
+const replacements = {
+  'a lost tail': async (world: QueueWorld) => loseTail(world, 0),
+  'a topic that was created again': async (world: QueueWorld) => {
+    await world.cluster.node(1).deleteTopic(world.partition().topicId)
+    await world.createTopic(topic)
+  },
+}
+
+for (const [name, replace] of Object.entries(replacements)) {
+  test(`after ${name}, a retry skips the letters of the former records`, async () => {
+    await using world = await QueueWorld.start({ group })
+    await world.createTopic(dlq, 1, allowsLetters)
+    await world.add(['former'])
+    await world.acknowledge(await world.take(), 'reject')
+    await world.clock.run(100)
+    await replace(world)
+    await world.add(['new'])
+    assert.deepEqual(await world.acknowledge(await world.take({ waitMs: 1000 })), ['NONE'])
+    assert.deepEqual(ok(await world.until(world.queues().retry(groupId))), { error: 'NONE', retried: 0, skipped: 1 })
+    assert.deepEqual(await world.take(), [])
+  })
+}
+
+for (const leader of [1, 2]) {
+  test(`letters that wait are written after a restart of node ${leader}, although nobody uses the queue`, async () => {
+    await using world = await QueueWorld.start({ nodes: 3, group })
+    world.cluster.lead(topic, 0, leader)
+    await world.add(['a'])
+    await world.acknowledge(await world.take({}, leader), 'reject')
+    await world.restart(leader)
+    await world.createTopic(dlq, 1, allowsLetters)
+    await world.clock.run(25_000)
+    assert.equal(world.partition(0, dlq).highWatermark, 1)
+  })
+}
