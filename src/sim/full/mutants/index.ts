@@ -7,6 +7,7 @@ import { invariant } from '../../../base/invariant.ts'
 import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant-list.ts'
 import { copyMutated } from '../../single/mutants.ts'
+import { queueMutants } from '../queues/mutants.ts'
 import { disklessMutants } from './diskless.ts'
 import { joinMutants } from './joins.ts'
 import { leavingMutants } from './leaving.ts'
@@ -280,6 +281,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...rackMutants,
   ...zoneMutants,
   ...leavingMutants,
+  ...queueMutants,
 ]
 
 /** Runs seeds until one finds the bug; null when none does. */

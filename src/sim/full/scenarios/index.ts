@@ -1,6 +1,7 @@
 /** Whole nodes under faults, each kind alone and all together. */
 
 import { anyFault, crash, part, slow, stop } from '../faults.ts'
+import { queueScenarios } from '../queues/scenarios.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
 import { disklessScenarios } from './diskless.ts'
@@ -93,6 +94,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...rackScenarios,
   ...zoneScenarios,
   ...leavingScenarios,
+  ...queueScenarios,
 ]
 
 /** So many troubles, with some peace between them. */

@@ -1,0 +1,82 @@
+/** What the clients of a simulated queue share: its configs, the oracle, and the way to the nodes. */
+import type { Prng } from '../../../base/prng.ts'
+import type { Broker } from '../../../broker/broker.ts'
+import type { Door } from '../../../broker/gateway/gateway.ts'
+import { KafkaClient, orNull } from '../kafka-client.ts'
+import type { Life } from '../machine.ts'
+import type { NodesRun } from '../run.ts'
+import { QueueOracle, type QueueRules, type Stored } from './oracle.ts'
+
+export const jobsTopic = 'jobs'
+export const lettersTopic = 'dlq.jobs'
+export const groupId = 'workers'
+
+export interface QueuePlan extends QueueRules {
+  readonly partitions: number
+  readonly replicas: number
+  readonly topicConfigs: Readonly<Record<string, string>>
+  readonly lockMs: number
+  readonly locksMax: number
+  readonly backoffMs: number
+  readonly hasTransactions: boolean
+}
+
+export function drawQueuePlan(prng: Prng): QueuePlan {
+  return {
+    partitions: prng.between(1, 4),
+    replicas: 3,
+    topicConfigs: {},
+    isOrdered: prng.chance(0.6),
+    deliveryLimit: prng.pick([2, 3, 5]),
+    lockMs: prng.pick([400, 1500]),
+    locksMax: prng.pick([4, 2000, 2000]),
+    backoffMs: prng.pick([0, 50, 300]),
+    hasTransactions: prng.chance(0.6),
+  }
+}
+
+export class QueueGround {
+  readonly run: NodesRun
+  readonly plan: QueuePlan
+  readonly client: KafkaClient
+  readonly oracle: QueueOracle
+  /** Producers and the operator stop, and workers accept every job. */
+  isDraining = false
+  isOver = false
+
+  constructor(run: NodesRun, plan: QueuePlan) {
+    this.run = run
+    this.plan = plan
+    this.client = new KafkaClient(run)
+    this.oracle = new QueueOracle(plan)
+  }
+
+  get nowMs(): number {
+    return this.run.scheduler.nowMs
+  }
+
+  /** The simulator's time at a time of the wall clock. */
+  fromWallMs(wallMs: number): number {
+    return this.nowMs + wallMs - this.run.scheduler.wallMs
+  }
+
+  count(what: string, by = 1): void {
+    if (by > 0) this.run.count(`queues: ${what}`, by)
+  }
+
+  /** Null if the node did not respond. */
+  atAnyNode<T>(what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T | null> {
+    return orNull(this.client.visit(this.client.anyNode(), what, request))
+  }
+
+  /** As HTTP and the text protocol do. */
+  throughDoor<T>(what: string, request: (door: Door) => Promise<T>): Promise<T | null> {
+    return this.atAnyNode(what, broker => request(broker.door('User:simulated')))
+  }
+
+  stored(partition: number, { offset, value }: { offset: number; value: Buffer | null }): Stored {
+    const job = this.oracle.jobs[Number(value?.toString())]
+    if (job === undefined) throw new Error(`nobody added the record at ${partition}/${offset}`)
+    return { job, partition, offset }
+  }
+}

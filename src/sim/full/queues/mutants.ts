@@ -1,0 +1,103 @@
+/** Planted bugs of queues and of consumer groups with heartbeats. */
+const core = 'src/queues/queue.ts'
+const stored = 'src/coordinator/groups/share/stored-queues.ts'
+const cameAgain = ['finished job came again', 'failed delivery forgotten', 'retry too early']
+const vanished = ['job vanished', 'key out of order']
+
+function planted(name: string, scenario: string, kinds: readonly string[], ...edits: [string, string, string][]) {
+  return { name, scenario, seedsMax: 12, kinds, edits: edits.map(([file, find, replace]) => ({ file, find, replace })) }
+}
+
+export const queueMutants = [
+  planted('a leader confirms an acknowledgement before it is durable', 'queues-faults', cameAgain, [
+    'src/broker/queues/led-queue.ts',
+    "if (durableVersion >= version) return Promise.resolve('NONE')",
+    "return Promise.resolve('NONE')",
+  ]),
+  planted("a coordinator confirms a former owner's write", 'queues-faults', cameAgain, [
+    stored,
+    "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'FENCED_STATE_EPOCH'",
+    "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'NONE'",
+  ]),
+  planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
+    'src/coordinator/groups/share/encoded-state.ts',
+    'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',
+    'return [encodeHead({ ...this.state, unfinished: { pages: [] } })]',
+  ]),
+  planted('a dead job is finished before its letter is appended', 'queues-operator', vanished, [
+    'src/broker/queues/dead-letters.ts',
+    'const outcome = await this.#parts.append(',
+    'core.deadLettersWritten(offsets)\nconst outcome = await this.#parts.append(',
+  ]),
+  planted(
+    'a key is freed before the end of its record is durable',
+    'queues-faults',
+    ['key out of order'],
+    [
+      core,
+      'this.#state.finish(from, to)',
+      'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
+    ],
+  ),
+  planted(
+    'the records of a key do not wait for each other',
+    'queues-faults',
+    ['two locks on a key'],
+    [core, 'for (const held of [this.#keys.unread, this.#keys.blocked])', 'for (const held of [this.#keys.unread])'],
+  ),
+  planted(
+    'a renewal does not extend the lock',
+    'queues-faults',
+    ['two locks on a record'],
+    ['src/queues/locks.ts', 'this.#byEnd.set(lock, endMs)', ''],
+  ),
+  planted(
+    'a new owner ignores stored due times',
+    'queues-faults',
+    ['job delivered early', 'retry too early'],
+    [core, 'if (run.dueMs === 0 && run.dead === null)', 'if (run.dead === null)'],
+  ),
+  planted(
+    'a queue delivers aborted records',
+    'queues-faults',
+    ['uncommitted job delivered'],
+    ['src/broker/queues/batch-cache.ts', 'if (isAborted(header) || ', 'if ('],
+  ),
+  planted(
+    'a new owner forgets pending dead letters',
+    'queues-operator',
+    ['stuck queue'],
+    [core, 'for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)', ''],
+  ),
+  planted('a queue keeps its frontier when the tail is lost', 'queues-lost-tail', vanished, [
+    stored,
+    'if (end !== null) durable.content.cutBack(end)',
+    '',
+  ]),
+  planted(
+    'a partition is given before it is revoked',
+    'consumer-group-faults',
+    ['two owners'],
+    [
+      'src/coordinator/groups/heartbeat/reconcile.ts',
+      'if (stillOwns(current.revoking)) return current',
+      'if (current.revoking.size > 0) return reconcile({ ...current, revoking: nothing }, asked)',
+    ],
+  ),
+  planted(
+    'a removed member may commit',
+    'consumer-group-faults',
+    ['commit of a former owner'],
+    [
+      'src/coordinator/groups/heartbeat/admission.ts',
+      "if (current === undefined) return 'UNKNOWN_MEMBER_ID'\n  if (asked.predatesMemberEpochs)",
+      "if (current === undefined) return 'NONE'\n  if (asked.predatesMemberEpochs)",
+    ],
+  ),
+  planted(
+    'a revoked partition is never free',
+    'consumer-group-faults',
+    ['stuck group'],
+    ['src/coordinator/groups/heartbeat/holders.ts', 'else byIndex?.delete(index)', ''],
+  ),
+]

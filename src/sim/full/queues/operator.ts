@@ -1,0 +1,115 @@
+/** What an operator does to a queue while its workers run and nodes fail. */
+import type { Offset } from '../../../base/ids.ts'
+import type { Prng } from '../../../base/prng.ts'
+import { isUndecided } from '../../../engine/api/faults.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { apis } from '../../../wire/api-keys.ts'
+import { groupKeys, orNull } from '../kafka-client.ts'
+import { groupId, jobsTopic, lettersTopic, type QueueGround } from './ground.ts'
+import type { Revival } from './oracle.ts'
+
+export type Action = (ground: QueueGround, prng: Prng) => Promise<unknown>
+
+/** A request that failed may still take effect for so long. */
+const openOutcomeMs = 30_000
+const againMs = 200
+
+/** Resolves to how many records were retried, or null if that is not known. */
+export async function retryLetters(ground: QueueGround): Promise<number | null> {
+  const ended = beginRevival(ground, 'dead')
+  const outcome = await ground.throughDoor('retry', ({ queues }) => queues.retry(groupId))
+  ended(outcome?.error === 'NONE')
+  if (outcome?.error !== 'NONE') return null
+  ground.count('dead jobs retried', outcome.retried)
+  return outcome.retried
+}
+
+/** To the beginning, so that no job is skipped. */
+export async function resetPartition(ground: QueueGround, prng: Prng): Promise<void> {
+  const partitions = [{ partitionIndex: prng.between(0, ground.plan.partitions), startOffset: 0 as Offset }]
+  const request = { groupId, topics: [{ topicName: jobsTopic, partitions }] }
+  const ended = beginRevival(ground, 'all')
+  const response = await orNull(ground.client.coordinator(groupKeys, groupId, apis.alterShareGroupOffsets, 0, request))
+  ended(response?.errorCode === 0)
+  if (response?.errorCode === 0) ground.count('resets')
+}
+
+export async function deleteGroup(ground: QueueGround): Promise<void> {
+  const request = { groupsNames: [groupId] }
+  const ended = beginRevival(ground, 'all')
+  const response = await orNull(ground.client.coordinator(groupKeys, groupId, apis.deleteGroups, 2, request))
+  const isDeleted = response?.results[0]?.errorCode === 0
+  ended(isDeleted)
+  if (isDeleted) ground.count('groups deleted')
+}
+
+/** As retention does, and also to records that are locked or wait. */
+export async function deleteRecords(ground: QueueGround, prng: Prng): Promise<void> {
+  const last = ground.oracle.deliveries.at(-1)
+  if (last === undefined) return
+  const partitions = [
+    { partitionIndex: last.partition, offset: Math.max(last.offset - prng.between(-1, 8), 0) as Offset },
+  ]
+  const request = { topics: [{ name: jobsTopic, partitions }], timeoutMs: 3000 }
+  const response = await orNull(ground.client.leader(jobsTopic, last.partition, apis.deleteRecords, 2, request))
+  if (ground.client.noting(jobsTopic, last.partition, response?.topics[0]?.partitions[0]?.errorCode) === 'NONE')
+    ground.count('deletions of records')
+}
+
+/** The old topic's dead letters stay. */
+export async function replaceTopic(ground: QueueGround): Promise<void> {
+  const old = ground.run.metadata?.byName.get(jobsTopic)
+  await ground.throughDoor('delete the topic', door => door.deleteTopic(jobsTopic))
+  // A deletion whose outcome is open must not meet the drain.
+  await insist(ground, async engine => old === undefined || (await engine.deleteTopic(old)) === 'UNKNOWN_TOPIC_ID')
+  await createJobsTopic(ground)
+  ground.count('topics replaced')
+}
+
+/** The dead-letter topic refuses every batch for a while. */
+export async function refuseLetters(ground: QueueGround, prng: Prng): Promise<void> {
+  const limit = (bytes: number) =>
+    insist(ground, async engine => {
+      const topic = engine.topicByName(lettersTopic)
+      if (topic === undefined) return false
+      const configs = new Map(topic.configs).set('max.message.bytes', String(bytes))
+      return (await engine.configureTopic(topic.id, topic.version, configs)) === 'NONE'
+    })
+  await limit(70)
+  await ground.run.sleep(2000 * prng.float())
+  await limit(1 << 20)
+  ground.count('refusals of dead letters')
+}
+
+export function createJobsTopic(ground: QueueGround): Promise<void> {
+  const { partitions, replicas: replicationFactor, topicConfigs } = ground.plan
+  const configs = new Map(Object.entries({ 'tidelog.share.delay.enable': 'true', ...topicConfigs }))
+  return insist(ground, async engine => {
+    const { error } = await engine.createTopic({ name: jobsTopic, partitions, replicationFactor, configs })
+    return error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS'
+  })
+}
+
+/** Repeats a change of the metadata until a node confirms it. */
+export async function insist(ground: QueueGround, change: (engine: Engine) => Promise<boolean>): Promise<void> {
+  const attempt = async (engine: Engine) => (await engine.catchUp()) && change(engine)
+  for (;;) {
+    const isDone = await ground.atAnyNode('change', (_broker, { engine }) =>
+      attempt(engine as Engine).catch(error => {
+        if (!isUndecided(error)) throw error
+        return false
+      }),
+    )
+    if (isDone === true) return
+    await ground.run.sleep(againMs)
+  }
+}
+
+/** Returns what to call with whether the action is known to be over. */
+export function beginRevival(ground: QueueGround, of: Revival['of']): (isOver: boolean) => void {
+  const revival = { of, beganMs: ground.nowMs, endedMs: Number.POSITIVE_INFINITY }
+  ground.oracle.revivals.push(revival)
+  return isOver => {
+    revival.endedMs = ground.nowMs + (isOver ? 0 : openOutcomeMs)
+  }
+}

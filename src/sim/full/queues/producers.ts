@@ -1,0 +1,72 @@
+/** Clients that add jobs. A job's value is its serial number. */
+import { gzipSync } from 'node:zlib'
+import type { Prng } from '../../../base/prng.ts'
+import { delayHeader } from '../../../broker/queues/queue-reader.ts'
+import { buildBatch } from '../../../wire/build-batch.ts'
+import type { Who } from '../../transactions/ground.ts'
+import { orNull } from '../kafka-client.ts'
+import { KafkaServer } from '../transactions.ts'
+import { jobsTopic, type QueueGround } from './ground.ts'
+
+const transactionTimeoutMs = 2_000
+const gzip = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const
+
+export async function addJobs(ground: QueueGround, prng: Prng): Promise<void> {
+  while (!ground.isDraining) {
+    const { records } = drawJobs(ground, prng, 0)
+    const partition = prng.between(0, ground.plan.partitions)
+    const added = await ground.throughDoor('add', door => door.produce(jobsTopic, partition, records))
+    if (added?.error === 'NONE') ground.count('jobs added', records.length)
+    await ground.run.sleep(300 * prng.float())
+  }
+}
+
+/** Commits, aborts, or leaves the transaction open and starts again. */
+export async function addJobsInTransactions(ground: QueueGround, prng: Prng): Promise<void> {
+  const server = new KafkaServer(ground.client)
+  const transactionalId = 'adder'
+  let self: Who['self'] | null = null
+  for (; !ground.isDraining; await ground.run.sleep(400 * prng.float())) {
+    const known: Who['self'] | null =
+      self ?? identityIn(await orNull(server.init(transactionalId, transactionTimeoutMs)))
+    self = null
+    if (known === null) continue
+    const who: Who = { transactionalId, self: known, version: 2 }
+    const { jobs, records } = drawJobs(ground, prng, Number.POSITIVE_INFINITY)
+    const batch = buildBatch(records, {
+      ...known,
+      ...(prng.chance(0.3) ? { compression: gzip } : {}),
+      baseSequence: 0,
+      baseTimestamp: ground.run.scheduler.wallMs,
+      transactional: true,
+    })
+    const error = await orNull(server.produce(who, jobsTopic, prng.between(0, ground.plan.partitions), batch))
+    await ground.run.sleep(100 * prng.float())
+    if (error !== 'NONE' || prng.chance(0.1)) continue
+    const isCommit = prng.chance(0.6)
+    if (isCommit) for (const job of jobs) job.visibleFromMs = ground.nowMs
+    self = identityIn(await orNull(server.end(who, isCommit)))
+    if (self !== null) ground.count(isCommit ? 'transactions committed' : 'transactions aborted')
+  }
+}
+
+function identityIn(response: Awaited<ReturnType<KafkaServer['init']>> | null): Who['self'] | null {
+  return response?.error === 'NONE' ? { producerId: response.producerId, producerEpoch: response.producerEpoch } : null
+}
+
+function drawJobs(ground: QueueGround, prng: Prng, visibleFromMs: number) {
+  const needsKeys = ground.plan.topicConfigs['cleanup.policy']?.includes('compact') === true
+  const drawn = Array.from({ length: prng.between(1, 5) }, () => {
+    const key = needsKeys || prng.chance(0.8) ? `key-${prng.between(0, 8)}` : null
+    const dueWallMs = prng.chance(0.2) ? ground.run.scheduler.wallMs + prng.between(1, 2000) : null
+    const dueMs = dueWallMs === null ? 0 : ground.fromWallMs(dueWallMs)
+    const job = { serial: ground.oracle.jobs.length, key, dueMs, visibleFromMs }
+    ground.oracle.jobs.push(job)
+    const headers = dueWallMs === null ? [] : [[delayHeader, Buffer.from(String(dueWallMs))] as const]
+    return {
+      job,
+      record: { key: key === null ? null : Buffer.from(key), value: Buffer.from(`${job.serial}`), headers },
+    }
+  })
+  return { jobs: drawn.map(({ job }) => job), records: drawn.map(({ record }) => record) }
+}

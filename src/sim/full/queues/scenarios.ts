@@ -1,0 +1,222 @@
+/** Queues and consumer groups with heartbeats on whole nodes. They run without the main topic's clients. */
+import type { NodeId } from '../../../base/ids.ts'
+import { compactionSettings } from '../../../config/compaction-settings.ts'
+import { offsetsTopicName } from '../../../config/topic-names.ts'
+import { isUndecided } from '../../../engine/api/faults.ts'
+import { startLimitMs } from '../cluster.ts'
+import { anyFault } from '../faults.ts'
+import { replaceDisks } from '../operator.ts'
+import { restoreFromBackups } from '../restore.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { storedTuning } from '../scenarios/diskless.ts'
+import { retire } from '../scenarios/leaving.ts'
+import { drawTopicConfigs } from '../topics.ts'
+import { drawQueuePlan, jobsTopic, type QueueGround, type QueuePlan } from './ground.ts'
+import { Jobs } from './jobs.ts'
+import { Members, memberConfigs } from './members.ts'
+import {
+  type Action,
+  beginRevival,
+  deleteGroup,
+  deleteRecords,
+  refuseLetters,
+  replaceTopic,
+  resetPartition,
+  retryLetters,
+} from './operator.ts'
+import type { Delivery } from './oracle.ts'
+
+type Fault = (run: NodesRun, ground: QueueGround) => Promise<void>
+
+interface Story {
+  readonly faults: readonly Fault[]
+  /** Comes once, between the other faults. */
+  readonly climax?: Fault
+  readonly actions?: readonly Action[]
+  readonly plan?: (run: NodesRun) => Partial<QueuePlan>
+  readonly hasMembers?: boolean
+}
+
+const wishes = { hasOwnClients: true, isUnhurried: true, rewritesSoon: true, configs: memberConfigs }
+const ordinary: readonly Fault[] = [anyFault, anyFault, hitLeader, hitLeader, moveLeader]
+
+export const queueScenarios: readonly NodesScenario[] = [
+  {
+    ...wishes,
+    name: 'queues-faults',
+    title: 'workers and share consumers, while leaders and coordinators are killed, cut off and moved',
+    run: tell({ faults: ordinary }),
+  },
+  {
+    ...wishes,
+    fiveShare: 0.3,
+    name: 'queues-operator',
+    title: 'the same, with retries of dead letters, resets, a deleted group or topic, and a drain or a replaced disk',
+    run: tell({
+      faults: ordinary,
+      actions: [retryLetters, retryLetters, refuseLetters, resetPartition, deleteGroup, replaceTopic],
+      climax: run => {
+        const nodeId = run.prng.pick(run.nodeIds)
+        return run.nodeIds.length > 3 ? retire(run, nodeId) : replaceDisks(run, [nodeId])
+      },
+    }),
+  },
+  {
+    ...wishes,
+    storeShare: 1,
+    tuning: prng => ({
+      ...storedTuning(prng),
+      isStoredByDefault: prng.chance(0.3),
+      compaction: { ...compactionSettings, isOn: true, idleMs: 200 },
+    }),
+    name: 'queues-features',
+    title: 'a queue on a tiered, diskless or compacted topic whose writer rotates, and whose records are deleted',
+    run: tell({
+      faults: ordinary,
+      actions: [deleteRecords, deleteRecords, retryLetters, refuseLetters],
+      plan: run => {
+        const compacted = { 'cleanup.policy': 'compact,delete', 'min.cleanable.dirty.ratio': '0.01' }
+        return { topicConfigs: { ...drawTopicConfigs(run), ...(run.prng.chance(0.4) ? compacted : {}) } }
+      },
+    }),
+  },
+  {
+    ...wishes,
+    isStateless: true,
+    tuning: storedTuning,
+    name: 'queues-stateless',
+    title: 'a queue and a consumer group on stateless nodes that lose one disk, or all',
+    run: tell({ faults: [anyFault, hitLeader], climax: wipeDisks, actions: [retryLetters], hasMembers: true }),
+  },
+  {
+    ...wishes,
+    name: 'queues-lost-tail',
+    title: 'a power loss takes the last jobs of a topic with `tidelog.flush=relaxed`, and new jobs get their offsets',
+    run: tell({
+      faults: [loseTail],
+      plan: () => ({ replicas: 1, hasTransactions: false, topicConfigs: { 'tidelog.flush': 'relaxed' } }),
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-restore',
+    title: 'all nodes are restored from backups while workers run',
+    run: tell({ faults: [moveLeader], climax: restore, plan: () => ({ hasTransactions: false }) }),
+  },
+  {
+    ...wishes,
+    name: 'consumer-group-faults',
+    title: 'members of a consumer group with heartbeats join, commit, stall and leave while their coordinator fails',
+    run: async run => {
+      const members = new Members(run)
+      await members.begin()
+      await disturb(run, [anyFault, () => hit(run, offsetsTopicName), () => move(run, offsetsTopicName)], 5)
+      heal(run)
+      await members.finish()
+    },
+  },
+]
+
+function tell({ faults, climax, actions = [], plan, hasMembers = false }: Story): NodesScenario['run'] {
+  return async run => {
+    const jobs = new Jobs(run, { ...drawQueuePlan(run.prng), ...plan?.(run) }, actions)
+    const features = [jobs, ...(hasMembers ? [new Members(run)] : [])]
+    for (const feature of features) if (!run.isBroken) await feature.begin()
+    const bound = faults.map(fault => () => fault(run, jobs.ground))
+    await disturb(run, bound, 2)
+    if (!run.isBroken) await climax?.(run, jobs.ground)
+    await disturb(run, bound, climax === undefined ? 3 : 1)
+    heal(run)
+    for (const feature of features) if (!run.isBroken) await feature.finish()
+  }
+}
+
+async function disturb(run: NodesRun, faults: readonly ((run: NodesRun) => Promise<void>)[], count: number) {
+  for (let left = count; left > 0 && !run.isBroken; left--) {
+    await run.pass(500 + 1500 * run.prng.float())
+    await run.prng.pick(faults)(run)
+  }
+}
+
+function heal(run: NodesRun): void {
+  run.heal()
+  run.bucket?.heal()
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+}
+
+function partitionOf(run: NodesRun, topic: string) {
+  const engine = run.engines.length === 0 ? undefined : run.prng.pick(run.engines)
+  const partitions = engine?.topicByName(topic)?.partitions
+  return engine === undefined || partitions === undefined ? null : { engine, partition: run.prng.pick(partitions) }
+}
+
+/** A queue's leader or its coordinator fails just as a worker acknowledges. */
+async function hitLeader(run: NodesRun, { oracle }: QueueGround): Promise<void> {
+  const known = oracle.deliveries.length
+  await run.until(() => (oracle.deliveries[known]?.end ?? null) !== null, 1000)
+  await run.pass(3 * run.prng.float())
+  await hit(run, run.prng.pick([jobsTopic, jobsTopic, offsetsTopicName]))
+}
+
+async function hit(run: NodesRun, topic: string): Promise<void> {
+  const { prng } = run
+  const nodeId = partitionOf(run, topic)?.partition.leader ?? -1
+  if (!run.machines.has(nodeId)) return
+  const ms = prng.pick([300, 3000]) * (0.5 + prng.float() / 2)
+  const how = prng.pick(['power', 'cut', 'hang'] as const)
+  const others = run.nodeIds.filter(other => other !== nodeId)
+  if (how === 'power') run.losePower(nodeId)
+  else if (how === 'cut') run.part([nodeId])
+  else run.hang(nodeId, others, ms)
+  await run.pass(ms)
+  heal(run)
+}
+
+function moveLeader(run: NodesRun): Promise<void> {
+  return move(run, run.prng.pick([jobsTopic, offsetsTopicName]))
+}
+
+async function move(run: NodesRun, topic: string): Promise<void> {
+  const found = partitionOf(run, topic)
+  if (found === null) return
+  const { topicId, index, replicas } = found.partition
+  const election = { partition: index, leader: run.prng.pick([...replicas, found.engine.nodeId]) as NodeId }
+  const electing = found.engine.electLeaders(topicId, [election]).catch(error => {
+    if (!isUndecided(error)) throw error
+  })
+  await run.complete(electing, 2000)
+  run.count(topic === jobsTopic ? 'leaders moved' : 'coordinators moved')
+}
+
+async function wipeDisks(run: NodesRun): Promise<void> {
+  const nodeIds = run.prng.chance(0.7) ? run.shuffledNodeIds() : [run.prng.pick(run.nodeIds)]
+  for (const nodeId of nodeIds) run.wipe(nodeId)
+  heal(run)
+  await run.until(() => run.engines.length === run.nodeIds.length, 2 * startLimitMs)
+}
+
+/** A leader with a slow disk loses power just after a worker has accepted one of its newest jobs. */
+async function loseTail(run: NodesRun, ground: QueueGround): Promise<void> {
+  const { deliveries, jobs } = ground.oracle
+  const partition = partitionOf(run, jobsTopic)?.partition
+  const machine = run.machines.get(partition?.leader ?? -1)
+  if (partition === undefined || machine === undefined) return
+  const [known, firstSerial] = [deliveries.length, jobs.length]
+  const isNewAndAccepted = ({ job, partition: index, end }: Delivery) =>
+    job.serial >= firstSerial && index === partition.index && end?.isConfirmed === true
+  machine.slowness = 200
+  await run.poll(() => deliveries.slice(known).some(isNewAndAccepted), 5, 3000)
+  const end = machine.life?.engine?.topicByName(jobsTopic)?.partitions[partition.index]?.highWatermark ?? 0
+  run.losePower(machine.nodeId)
+  machine.slowness = 1
+  heal(run)
+  const again = () => machine.life?.engine?.topicByName(jobsTopic)?.partitions[partition.index]
+  if (await run.until(() => again()?.isReady === true, startLimitMs))
+    ground.count('offsets lost', end - (again()?.logEndOffset ?? end))
+}
+
+async function restore(run: NodesRun, ground: QueueGround): Promise<void> {
+  const ended = beginRevival(ground, 'all')
+  await restoreFromBackups(run)
+  ended(false)
+}
