@@ -36,6 +36,8 @@ export interface ConsumerGroupConfig extends MembershipConfig {
   readonly assignors: readonly ConsumerAssignorName[]
   /** `group.consumer.migration.policy` lets a classic group with members become a consumer group. */
   readonly allowsUpgrade: boolean
+  /** The same setting lets a classic member join a consumer group that has none. */
+  readonly allowsMixing: boolean
 }
 
 export type ShareOffsetReset =
@@ -106,6 +108,7 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
       ...membership('consumer'),
       assignors: assignorsIn(brokerValue(broker, 'group.consumer.assignors')),
       allowsUpgrade: /^(?:bidirectional|upgrade)$/i.test(brokerValue(broker, 'group.consumer.migration.policy')),
+      allowsMixing: !/^disabled$/i.test(brokerValue(broker, 'group.consumer.migration.policy')),
     },
     share: {
       ...membership('share'),

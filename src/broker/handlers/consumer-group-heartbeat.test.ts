@@ -283,7 +283,7 @@ describe('offsets', () => {
     )
   })
 
-  test('stay while an empty group changes its kind, also over restarts; a group with members does not change', async () => {
+  test('stay while an empty group changes its kind, also over restarts; a group whose members cannot be taken over does not change', async () => {
     let broker = scene()
     const [classic] = await stableGroup(broker)
     await commit(broker, [7], { memberId: classic!.memberId, generationIdOrMemberEpoch: classic!.generationId })
@@ -293,7 +293,7 @@ describe('offsets', () => {
     assert.equal(groupConfigsOf(broker.storage).hasLevel, false)
     await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId: classic!.memberId }] }))
     const a = await joined(broker, 'a')
-    assert.equal(errorIn(await joinOnce(broker)), 'INCONSISTENT_GROUP_PROTOCOL')
+    assert.equal(errorIn(await joinOnce(broker, { protocolType: 'connect' })), 'INCONSISTENT_GROUP_PROTOCOL')
     await a.beat({ memberEpoch: -1 })
     broker = restarted(broker)
     assert.deepEqual([await listed(broker), await committed(broker)], [['g consumer Empty'], [7]])

@@ -50,9 +50,9 @@ async function respond(
   const joins = memberEpoch === joinEpoch
   const groupConfigs = groupConfigsOf(parts.storage)
   // A join that is refused anyway must not raise the feature level, which rules out a downgrade.
-  if (joins && !groupConfigs.hasLevel && (await parts.groups.describe(groupId)).members.length === 0) {
-    const withoutLevel = await groupConfigs.requireLevel()
-    if (withoutLevel !== null) return withoutLevel
+  if (joins && !groupConfigs.hasLevel) {
+    const refused = (await parts.groups.conversionRefusal(consumerKind, groupId)) ?? (await groupConfigs.requireLevel())
+    if (refused !== null) return refused
   }
   const bytes = (subscribedTopicNames ?? []).reduce((sum, { length }) => sum + length, request.memberId.length)
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost, principal, mayDescribe }

@@ -19,12 +19,20 @@ import { StateLog } from '../state/state-log.ts'
 import { type Refusal, StateHome } from '../state/topic-manager.ts'
 import type { DeleteAnswer, GroupAnswer, GroupEvent } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
-import { whyNotOfKind } from './classic/other-kinds.ts'
+import { takeOver, whyNotOfKind } from './classic/other-kinds.ts'
 import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
+import { startTurn } from './classic/step-context.ts'
 import { decodeRecord } from './kinds.ts'
 import { retryGroupPrefix } from './model/internal-groups.ts'
-import { type GroupKind, type KindRequest, type Membership, type Refused, refusal } from './model/membership.ts'
+import {
+  type GroupKind,
+  isRefused,
+  type KindRequest,
+  type Membership,
+  type Refused,
+  refusal,
+} from './model/membership.ts'
 import { encodeGroupRecord } from './model/offsets-format.ts'
 import type {
   CommitAnswer,
@@ -176,7 +184,7 @@ export class GroupCoordinator implements AsyncDisposable {
       join: { ...request, protocols },
       uuid,
     }))
-    return (await answer) as JoinAnswer
+    return unwrap(await answer, error => refusedJoin(memberId, error))
   }
 
   async sync(request: SyncRequest): Promise<SyncAnswer> {
@@ -185,9 +193,12 @@ export class GroupCoordinator implements AsyncDisposable {
       assignment: Buffer.from(assignment),
     }))
     const part = this.#home.current(await this.#part(request.groupId, false))
-    if (typeof part === 'string') return { error: part, protocolType: null, protocol: null, assignment: noBytes }
+    if (typeof part === 'string') return refusedSync(part)
     const sync = { ...request, assignments }
-    return (await this.#ask(part, request.groupId, number => ({ do: 'sync', request: number, sync }))) as SyncAnswer
+    return unwrap(
+      await this.#ask(part, request.groupId, number => ({ do: 'sync', request: number, sync })),
+      refusedSync,
+    )
   }
 
   /** While its partition is being loaded a member is left in peace, as by Kafka. */
@@ -202,8 +213,7 @@ export class GroupCoordinator implements AsyncDisposable {
     const part = this.#home.current(await this.#part(request.groupId, false))
     if (typeof part === 'string') return { error: part, members: [] }
     const ask = (number: number): Happening => ({ do: 'leave', request: number, leave: request })
-    const answer = await this.#ask(part, request.groupId, ask)
-    return ('response' in answer ? answer.response : answer) as LeaveAnswer
+    return unwrap<LeaveAnswer>(await this.#ask(part, request.groupId, ask), error => ({ error, members: [] }))
   }
 
   /** A request to a group of another kind than the classic one. */
@@ -222,6 +232,16 @@ export class GroupCoordinator implements AsyncDisposable {
       run: (membership, step) => asked.run(membership as M, step, request),
     }))
     return (answer as { response: R | Refused }).response
+  }
+
+  /** Why a group cannot become one of this kind at the moment; null if it can, or is one. Changes nothing. */
+  async conversionRefusal(kind: GroupKind, groupId: string): Promise<Refused | null> {
+    const part = this.#home.current(await this.#part(groupId, false))
+    if (typeof part === 'string') return refusal(part)
+    const group = this.#look(part, groupId)
+    if (group.membership?.type === kind.type) return null
+    const problem = takeOver(startTurn(group, momentOf(this.#parts.clock)), kind.create(groupId, this.#parts))
+    return problem === null ? null : refusal('GROUP_ID_NOT_FOUND', problem)
   }
 
   /** Reads a group of another kind than the classic one, and changes nothing. */
@@ -314,7 +334,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return typeof part === 'string' ? part : firstOffsets(this.#look(part, groupId), isWanted, max)
   }
 
-  /** DescribeGroups, which knows classic groups only. */
+  /** DescribeGroups, which knows only classic groups and groups with classic members. */
   describe(groupId: string): Promise<DescribedGroup> {
     return this.#describe(groupId, describe)
   }
@@ -529,7 +549,17 @@ function groupSettings({ settings }: BrokerConfigs): GroupSettings {
   }
 }
 
-function refusedJoin(memberId: string, error: Refusal): JoinAnswer {
+/** The response to a classic request, which a membership of another kind may have given. */
+function unwrap<A extends object>(answer: GroupAnswer, refused: (error: KafkaErrorName) => A): A {
+  const response = ('response' in answer ? answer.response : answer) as A | Refused
+  return isRefused(response) ? refused(response.error) : response
+}
+
+function refusedSync(error: KafkaErrorName): SyncAnswer {
+  return { error, protocolType: null, protocol: null, assignment: noBytes }
+}
+
+function refusedJoin(memberId: string, error: KafkaErrorName): JoinAnswer {
   const nothing = { protocolType: null, protocol: null, leader: '', skipAssignment: false, members: [] }
   return { error, generation: -1, memberId, ...nothing }
 }

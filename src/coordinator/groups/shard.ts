@@ -25,7 +25,7 @@ import { applyKindRecord } from './classic/other-kinds.ts'
 import { exists, type Group, type GroupSettings, keptBytes, newGroup } from './classic/state.ts'
 import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
-import type { KindParts } from './model/membership.ts'
+import type { GroupKind, KindParts, Membership } from './model/membership.ts'
 
 export interface PartParts {
   readonly clock: Clock
@@ -50,6 +50,22 @@ interface Kept extends Timed {
   readonly group: Group
   /** What its members hold in memory, as it is counted in the sum over all groups. */
   bytes: number
+}
+
+/** Takes over the next record of the log during a load. */
+export function loadRecord(
+  group: Group,
+  record: GroupRecord,
+  producer: ProducerIdentity | null,
+  create: (kind: GroupKind) => Membership,
+): void {
+  const kind = record.of === 'kind' ? kindOfRecord(record.type) : undefined
+  if (record.of === 'kind' && kind !== undefined) {
+    applyKindRecord(group, record, kind.type, () => create(kind))
+  } else {
+    if (record.of === 'group' && record.value !== null) group.membership = null
+    applyRecord(group, record, producer)
+  }
 }
 
 export class Part {
@@ -207,13 +223,7 @@ export class Part {
   #apply(record: GroupRecord, producer: ProducerIdentity | null): void {
     const kept = this.#keep(this.look(record.groupId))
     const { group } = kept
-    const kind = record.of === 'kind' ? kindOfRecord(record.type) : undefined
-    if (record.of === 'kind' && kind !== undefined) {
-      applyKindRecord(group, record, kind.type, () => kind.create(group.groupId, this.#parts.kindParts))
-    } else {
-      if (record.of === 'group' && record.value !== null) group.membership = null
-      applyRecord(group, record, producer)
-    }
+    loadRecord(group, record, producer, kind => kind.create(group.groupId, this.#parts.kindParts))
     this.#keepOrForget(group)
   }
 

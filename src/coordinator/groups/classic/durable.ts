@@ -19,8 +19,8 @@ export function applyRecord(group: Group, record: GroupRecord, producer: Produce
   }
   switch (record.of) {
     case 'group':
-      // The write of a classic group that has changed its kind since.
-      if (group.membership === null) group.stored = record.value
+      // With a membership, a generation is the late write of a classic group that has changed its kind since.
+      if (group.membership === null || record.value === null) group.stored = record.value
       return
     // The membership that wrote it takes it over.
     case 'kind':

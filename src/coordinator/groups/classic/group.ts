@@ -11,7 +11,7 @@ import { join } from './join.ts'
 import { restore } from './load.ts'
 import { storedGroup } from './members.ts'
 import { commit, deleteGroup, deleteOffsets, expire, topicDeleted } from './offsets.ts'
-import { askMembership, joinOtherKind, leaveOtherKind, stepOf } from './other-kinds.ts'
+import { askMembership, joinOtherKind, leaveOtherKind, loadOtherKind, stepOf } from './other-kinds.ts'
 import { onJoinTimer, onSyncTimer } from './rebalance.ts'
 import { endSessions, heartbeat, leave } from './sessions.ts'
 import type { Group } from './state.ts'
@@ -53,10 +53,12 @@ function perform(turn: Turn, event: GroupEvent): void {
       else joinOtherKind(turn, membership, event)
       return
     case 'sync':
-      sync(turn, event.request, event.sync)
+      if (membership?.classicMembers === undefined) sync(turn, event.request, event.sync)
+      else membership.classicMembers.sync(stepOf(turn, membership), event.request, event.sync)
       return
     case 'heartbeat':
-      heartbeat(turn, event.request, event.heartbeat)
+      if (membership?.classicMembers === undefined) heartbeat(turn, event.request, event.heartbeat)
+      else answer(turn, event.request, membership.classicMembers.heartbeat(stepOf(turn, membership), event.heartbeat))
       return
     case 'leave':
       if (membership === null) leave(turn, event.request, event.leave)
@@ -77,7 +79,7 @@ function perform(turn: Turn, event: GroupEvent): void {
       return
     case 'loaded':
       if (membership === null) restore(turn)
-      else membership.loaded(stepOf(turn, membership))
+      else loadOtherKind(turn, membership)
       return
     case 'written':
       settle(turn, event.write, event.error)

@@ -61,7 +61,7 @@ export function dismiss(turn: Turn, member: Member, why: Farewell, reason: strin
   removeMember(turn.group, member)
 }
 
-function removeMember(group: Group, member: Member): void {
+export function removeMember(group: Group, member: Member): void {
   const { memberId, instanceId } = member
   invariant(group.members.get(memberId) === member, 'who is removed is a member')
   group.members.delete(memberId)

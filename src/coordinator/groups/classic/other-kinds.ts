@@ -4,25 +4,47 @@
  *
  * A change of kind writes the new kind's records and the old kind's tombstones, and waits for neither. Whichever of them reach the log,
  * a load takes the kind of the last record that is no tombstone.
+ *
+ * Half of a conversion with members would not be sound: their partitions would seem free. So a kind that can inherit members has one first
+ * write, of the stored generation, its own records and the generation's tombstone. A load that finds no tombstone drops the records, and
+ * the generation at the beginning drops those of an earlier attempt. No member hears of an assignment before that write is durable.
  */
 import { invariant } from '../../../base/invariant.ts'
-import type { KindRecord } from '../model/group-record.ts'
+import type { GroupRecord, KindRecord } from '../model/group-record.ts'
 import { type Membership, refusal, type Step } from '../model/membership.ts'
 import type { GroupEvent } from './events.ts'
 import { join } from './join.ts'
-import { forgetPending, storedGroup } from './members.ts'
+import { restore } from './load.ts'
+import { forgetPending, removeMember, storedGroup } from './members.ts'
 import { hasStoredGeneration } from './offsets.ts'
 import { leave } from './sessions.ts'
 import { exists, type Group } from './state.ts'
-import { answer, refuseJoin, type Turn, tell, write } from './step-context.ts'
+import { answer, failJoin, finishSync, refuseJoin, type Turn, tell, write } from './step-context.ts'
 
 export function stepOf(turn: Turn, membership: Membership): Step {
   return {
     at: turn.at,
     respond: (request, response) => answer(turn, request, { response }),
-    write: (records, done) => write(turn, records, { of: 'membership', membership, done }),
+    write(records, done) {
+      if (turn.group.converting === membership) writeConversion(turn, membership, records, done)
+      else write(turn, records, { of: 'membership', membership, done })
+    },
     tell: news => tell(turn, news),
   }
+}
+
+function writeConversion(turn: Turn, membership: Membership, ...[records, done]: Parameters<Step['write']>): void {
+  const { group } = turn
+  const { groupId, stored } = group
+  const generation: GroupRecord[] = stored === null ? [] : [{ of: 'group', groupId, value: stored }]
+  write(turn, [...generation, ...records, { of: 'group', groupId, value: null }], {
+    of: 'membership',
+    membership,
+    done(step, error) {
+      if (error === 'NONE') group.converting = null
+      done(step, error)
+    },
+  })
 }
 
 export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask' }>): void {
@@ -33,8 +55,9 @@ export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask'
     return
   }
   const membership = asked.create?.() ?? null
-  if (membership === null || (exists(group) && !(membership.isConvertible && mayGiveWay(group)))) {
-    answer(turn, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', whyNotOfKind(group, asked.type)) })
+  const problem = membership === null ? whyNotOfKind(group, asked.type) : takeOver(turn, membership)
+  if (membership === null || problem !== null) {
+    answer(turn, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', problem) })
     return
   }
   if (former?.isWriting) {
@@ -42,24 +65,72 @@ export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask'
     return
   }
   const { lastWrite } = group
+  if (former === null && membership.classicMembers !== undefined) group.converting = membership
+  const inherits = group.state !== 'Empty'
   asked.run(membership, stepOf(turn, membership), asked.request)
-  if (!membership.exists && group.lastWrite === lastWrite) return
+  if (group.lastWrite === lastWrite && (inherits || !membership.exists)) {
+    group.converting = null
+    return
+  }
   if (former !== null) removeRecords(turn, former)
+  else if (group.converting !== null) handOverMembers(turn)
   else if (hasStoredGeneration(group)) write(turn, [{ of: 'group', groupId: group.groupId, value: null }], nothing)
-  adopt(group, membership)
+  adopt(group, membership, group.converting !== null)
+}
+
+/** Gives a new membership the group's members, if there are any. Returns why it cannot have the group, or null. The group stays as it is. */
+export function takeOver(turn: Turn, membership: Membership): string | null {
+  const { group } = turn
+  if (!exists(group) || (membership.isConvertible && mayGiveWay(group))) return null
+  if (group.membership !== null || membership.classicMembers === undefined) return whyNotOfKind(group, membership.type)
+  const { groupId, protocolType, protocol, generation } = group
+  const members = [...group.members.values()]
+  const problem = membership.classicMembers.inherit(stepOf(turn, membership), {
+    protocolType,
+    protocol,
+    generation,
+    members,
+  })
+  return (
+    problem &&
+    `Group ${groupId} has members of the classic protocol, and cannot become a ${membership.type} group until they have all stopped: ${problem}.`
+  )
+}
+
+/** The members whose requests wait join again, and then reach the membership. */
+function handOverMembers(turn: Turn): void {
+  const { group } = turn
+  for (const member of [...group.members.values()]) {
+    failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
+    finishSync(turn, member, 'REBALANCE_IN_PROGRESS')
+    removeMember(group, member)
+  }
+  group.state = 'Empty'
+  group.joinTimer = null
+  group.syncEndMs = null
+  group.assigning = false
 }
 
 export function whyNotOfKind(group: Group, type: Membership['type']): string {
-  const { groupId, membership, members } = group
-  if (!exists(group)) return `Group ${groupId} not found.`
-  const why = `Group ${groupId} is not a ${type} group.`
-  if (type !== 'consumer' || membership !== null || members.size === 0) return why
-  return `${why} It has members of the classic protocol, and can change its protocol only when they have all stopped.`
+  return exists(group) ? `Group ${group.groupId} is not a ${type} group.` : `Group ${group.groupId} not found.`
 }
 
 /** JoinGroup makes an empty consumer or streams group a classic one. */
 export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<GroupEvent, { do: 'join' }>): void {
   const { group } = turn
+  if (former.hasMembers && former.classicMembers !== undefined) {
+    const { memberId, instanceId, clientId, sessionTimeoutMs } = asked.join
+    if (sessionTimeoutMs < group.settings.sessionMinMs || sessionTimeoutMs > group.settings.sessionMaxMs)
+      refuseJoin(turn, asked.request, memberId, 'INVALID_SESSION_TIMEOUT')
+    else
+      former.classicMembers.join(
+        stepOf(turn, former),
+        asked.request,
+        asked.join,
+        `${instanceId ?? clientId}-${asked.uuid}`,
+      )
+    return
+  }
   if (!mayGiveWay(group) || former.isWriting) {
     const error = mayGiveWay(group) ? 'COORDINATOR_NOT_AVAILABLE' : 'INCONSISTENT_GROUP_PROTOCOL'
     refuseJoin(turn, asked.request, asked.join.memberId, error)
@@ -83,11 +154,22 @@ export function leaveOtherKind(turn: Turn, membership: Membership, asked: Extrac
 export function applyKindRecord(group: Group, record: KindRecord, type: string, create: () => Membership): void {
   if (group.membership?.type !== type) {
     if (record.value === null) return
-    adopt(group, create())
+    const membership = create()
+    adopt(group, membership, membership.classicMembers !== undefined && Boolean(group.stored?.members.length))
   }
   invariant(group.membership !== null, 'the group is of the kind of the record')
   group.membership.apply(record)
   if (!group.membership.exists) group.membership = null
+}
+
+/** The whole log has been applied. A generation that is still stored means that the conversion was cut off. */
+export function loadOtherKind(turn: Turn, membership: Membership): void {
+  if (turn.group.stored === null) {
+    membership.loaded(stepOf(turn, membership))
+  } else {
+    turn.group.membership = null
+    restore(turn)
+  }
 }
 
 function mayGiveWay({ membership, state }: Group): boolean {
@@ -99,10 +181,11 @@ function removeRecords(turn: Turn, former: Membership): void {
   if (tombstones.length > 0) write(turn, tombstones, nothing)
 }
 
-function adopt(group: Group, membership: Membership): void {
+/** `isUnconfirmed`: the stored generation holds until its tombstone is durable. */
+function adopt(group: Group, membership: Membership, isUnconfirmed: boolean): void {
   for (const memberId of group.pending.keys()) forgetPending(group, memberId)
   group.membership = membership
-  group.stored = null
+  if (!isUnconfirmed) group.stored = null
   group.protocolType = null
   group.protocol = null
   group.subscribed = null

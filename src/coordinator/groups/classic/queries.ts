@@ -11,7 +11,11 @@ import { exists } from './state.ts'
 export function describe(group: Group): DescribedGroup {
   if (!exists(group)) return describeMissing(group.groupId)
   const { groupId, membership } = group
-  if (membership !== null) return { ...describeMissing(groupId), message: `Group ${groupId} is not a classic group.` }
+  if (membership !== null) {
+    const classic = membership.classicMembers?.describe()
+    if (classic) return { error: 'NONE', message: null, groupId, protocolType: membership.protocolType, ...classic }
+    return { ...describeMissing(groupId), message: `Group ${groupId} is not a classic group.` }
+  }
   const stable = group.state === 'Stable'
   return {
     error: 'NONE',

@@ -136,6 +136,8 @@ export interface Group {
   settings: GroupSettings
   /** Null: the group is classic. Otherwise `state` is Empty, or Dead while the group is being deleted. */
   membership: Membership | null
+  /** A membership that took the place of the classic group, until its first write is durable (`other-kinds.ts`). */
+  converting: Membership | null
   state: ClassicState
   /** Where it came into `state` from: a rebalance of a group that was empty is an initial one. */
   stateBefore: ClassicState
@@ -188,6 +190,7 @@ export function newGroup(groupId: string, settings: GroupSettings, nowMs: number
     groupId,
     settings,
     membership: null,
+    converting: null,
     state: 'Empty',
     stateBefore: 'Dead',
     stateSinceMs: nowMs,

@@ -11,6 +11,7 @@ import type { CoreRecord, GroupView, Protocol } from '../heartbeat/protocol.ts'
 import { encodeConsumerAssignment } from '../model/assignment.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { OffsetToCommit } from '../model/requests.ts'
+import { ClassicConsumers } from './classic-members.ts'
 import { type ConsumerDetails, isSameList } from './member.ts'
 import { decodeConsumerRecord, encodeConsumerRecord, topicPartitionsOf } from './records.ts'
 import { Subscriptions, type Topics } from './subscriptions.ts'
@@ -23,10 +24,7 @@ export interface ConsumerParts {
 }
 
 export function newConsumerGroup(groupId: string, parts: ConsumerParts): ConsumerGroup {
-  const group: ConsumerGroup = new HeartbeatGroup(
-    groupId,
-    new ConsumerProtocol(groupId, parts, record => group.store(record)),
-  )
+  const group: ConsumerGroup = new HeartbeatGroup(groupId, new ConsumerProtocol(groupId, parts, () => group))
   return group
 }
 
@@ -38,16 +36,18 @@ const patternRecordBytesMax = 512 * 1024
 export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   readonly type = 'consumer'
   readonly subscriptions: Subscriptions
+  readonly classicMembers: ClassicConsumers
   readonly isFree: Protocol<ConsumerDetails>['isFree'] = (_member, key, index, holders) =>
     holders(key, index).length === 0
   readonly #groupId: string
   readonly #parts: ConsumerParts
-  readonly #store: (record: KindRecord) => void
+  readonly #group: () => ConsumerGroup
 
-  constructor(groupId: string, parts: ConsumerParts, store: (record: KindRecord) => void) {
+  constructor(groupId: string, parts: ConsumerParts, group: () => ConsumerGroup) {
     this.#groupId = groupId
     this.#parts = parts
-    this.#store = store
+    this.#group = group
+    this.classicMembers = new ClassicConsumers(group, parts.topics)
     this.subscriptions = new Subscriptions(parts.topics)
   }
 
@@ -138,6 +138,6 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   #storePattern(pattern: string, topics: ReadonlySet<string> | null, timestampMs: number): void {
     const value = topics && { topics: [...topics], timestampMs }
     const record = encodeConsumerRecord(this.#groupId, { of: 'pattern', pattern, value })
-    this.#store((record.value?.length ?? 0) > patternRecordBytesMax ? { ...record, value: null } : record)
+    this.#group().store((record.value?.length ?? 0) > patternRecordBytesMax ? { ...record, value: null } : record)
   }
 }

@@ -18,7 +18,8 @@ test('a thousand members that join together share two runs of the assignor', () 
   for (let i = 0; i < 1000; i++) join(world, `m${i}`)
   world.writeAll()
   assert.deepEqual([runsIn(world), world.waiting, world.group.targetEpoch], [2, 0, 1001])
-  assert.ok(world.log.length <= 3 * 1000 + 5, `${world.log.length} records`)
+  const { length } = world.log.filter(({ of }) => of === 'kind')
+  assert.ok(length <= 3 * 1000 + 5, `${length} records`)
 })
 
 test('members that join one by one share a run for each assignment interval', () => {

@@ -6,7 +6,7 @@ import { eachPartition, has } from './assignment.ts'
 import { type Heartbeat, type MemberDetails, type Progress, type Protocol, staticLeaveEpoch } from './protocol.ts'
 import type { LiveMember, Roster } from './roster.ts'
 
-type Sender = Pick<Heartbeat<unknown, unknown>, 'memberId' | 'instanceId' | 'epoch' | 'owned'>
+type Sender = Pick<Heartbeat<unknown, unknown>, 'memberId' | 'instanceId' | 'epoch' | 'owned' | 'isClassic'>
 
 /** The member that a heartbeat other than a join names. */
 export function findMember<D extends MemberDetails>(roster: Roster<D>, sender: Sender): LiveMember<D> | Refused {
@@ -34,7 +34,9 @@ export function epochRefusal(current: Progress, { epoch, owned }: Sender, revoke
 export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: Sender, sizeMax: number) {
   const { memberId, instanceId } = sender
   const holder = instanceId === null ? undefined : roster.statics.get(instanceId)
-  if (holder !== undefined && holder.memberId !== memberId && holder.current.epoch !== staticLeaveEpoch) {
+  // In the classic protocol a static member does not say that it stops, and the newest one with an instance id is right.
+  const isReleased = holder?.current.epoch === staticLeaveEpoch || holder?.details.classic || sender.isClassic
+  if (holder !== undefined && holder.memberId !== memberId && !isReleased) {
     const message = `Instance id ${instanceId} is still in use by member ${holder.memberId}, which must leave the group first.`
     return refusal('UNRELEASED_INSTANCE_ID', message)
   }
@@ -44,16 +46,19 @@ export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: 
 
 /** An older epoch may commit the partitions that the member has had since then (KIP-1251), so a rebalance fails no commit. */
 export function commitError<D extends MemberDetails>(
-  { members }: Roster<D>,
+  { members, statics }: Roster<D>,
   protocol: Protocol<D>,
   asked: CommitRequest,
 ): KafkaErrorName {
   const { generation: epoch, memberId, instanceId } = asked
   const isTransactional = asked.producer !== undefined
   if (epoch < 0 && (members.size === 0 || (isTransactional && memberId === '' && instanceId === null))) return 'NONE'
-  const current = members.get(memberId)?.current
-  if (current === undefined) return 'UNKNOWN_MEMBER_ID'
-  if (asked.predatesMemberEpochs) return 'UNSUPPORTED_VERSION'
+  const member = members.get(memberId)
+  if (member === undefined) {
+    return instanceId !== null && statics.get(instanceId)?.details.classic ? 'FENCED_INSTANCE_ID' : 'UNKNOWN_MEMBER_ID'
+  }
+  const { current, details } = member
+  if (asked.predatesMemberEpochs && !details.classic) return 'UNSUPPORTED_VERSION'
   if (epoch === current.epoch) return 'NONE'
   const isHeldSince = asked.offsets.every(offset => {
     const key = protocol.keyOfOffset(offset)
@@ -62,8 +67,8 @@ export function commitError<D extends MemberDetails>(
     return since !== undefined && since <= epoch
   })
   if (epoch < current.epoch && isHeldSince) return 'NONE'
-  // Producers do not know STALE_MEMBER_EPOCH.
-  return isTransactional ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
+  // Producers and classic members do not know STALE_MEMBER_EPOCH.
+  return isTransactional || details.classic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
 }
 
 /**

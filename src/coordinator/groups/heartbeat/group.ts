@@ -6,6 +6,7 @@
  * Members move only in their own heartbeats. Heartbeats that need new targets while a write is under way wait for its end and then
  * share one run of the assignor.
  */
+import { invariant } from '../../../base/invariant.ts'
 import type { Farewell } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
@@ -13,7 +14,7 @@ import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Membership, type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
 import type { CommitRequest, FetchOffsetsRequest, GroupState, LeaveAnswer, LeaveRequest } from '../model/requests.ts'
 import { commitError, epochRefusal, fetchError, findMember, joinRefusal } from './admission.ts'
-import { isSame, nothing } from './assignment.ts'
+import { eachPartition, has, isSame, nothing } from './assignment.ts'
 import {
   type GroupView,
   type Heartbeat,
@@ -110,6 +111,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return this.#roster.keptBytes + (this.protocol.keptBytes ?? 0)
   }
 
+  get classicMembers(): Membership['classicMembers'] {
+    return this.protocol.classicMembers
+  }
+
   heartbeat<R>(step: Step, request: Pending<R>, beat: Heartbeat<D, R>): void {
     const member = beat.epoch === joinEpoch ? this.#join(step, beat) : this.#recognize(beat)
     if (isRefused(member)) {
@@ -140,6 +145,53 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   flush(step: Step): void {
+    this.#writer.flush(step)
+  }
+
+  /** Begins a new group with members that are in `epoch`. They are written with the next change. False if one is too large. */
+  inherit(step: Step, epoch: number, members: readonly Member<D>[]): boolean {
+    const roster = this.#roster
+    if (members.some(each => roster.measure(each.memberId, each.instanceId, each.details) > memberRecordBytesMax))
+      return false
+    roster.epoch = epoch
+    roster.targetsComputed(step.at.nowMs)
+    for (const member of members) this.#renewSession(step, roster.add(member))
+    roster.raiseEpoch()
+    return true
+  }
+
+  find(memberId: string, instanceId: string | null): Member<D> | Refused {
+    return findMember(this.#roster, { memberId, instanceId, epoch: leaveEpoch, owned: null })
+  }
+
+  /** A sign of life that does not say what the member owns, and so cannot move it. True if a `heartbeat` is due that can. */
+  keepAlive(step: Step, memberId: string): boolean {
+    const member = this.#live(memberId)
+    this.#renewSession(step, member)
+    this.#followInput()
+    if (!this.#writer.isUnderWay && this.#isAssignmentDue(step)) this.#assign(step)
+    this.#writer.flush(step)
+    const { current, target } = member
+    if (current.epoch !== this.targetEpoch || current.state === 'unrevoked') return true
+    const isAvailable = ([key, index]: readonly [string, number]) =>
+      has(current.assigned, key, index) || this.#isFree(member, key, index)
+    return current.state === 'unreleased' && [...eachPartition(target)].every(isAvailable)
+  }
+
+  /** The member is removed unless this is called with another request within its rebalance timeout. */
+  expect({ at }: Step, memberId: string, request: 'join' | 'sync' | null): void {
+    const member = this.#live(memberId)
+    // Every heartbeat repeats the call to join, which gives the member no more time.
+    if (request === 'join' && member.expected?.request === 'join') return
+    member.expected = request && { request, endMs: at.monotonicMs + member.details.rebalanceTimeoutMs }
+    this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, nextTimeoutMs(member))
+  }
+
+  /** Responds when the member's records are durable. */
+  respondTo<R>(step: Step, memberId: string, request: Pending<R>, response: R): void {
+    this.#writer.afterChangesOf(step, memberId, (later, error) =>
+      later.respond(request, error === 'NONE' ? response : refusal(error)),
+    )
     this.#writer.flush(step)
   }
 
@@ -205,7 +257,9 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
       for (const member of [...this.#roster.members.values()]) {
         if (member.sessionEndMs <= nowMs) this.#remove(step, member, 'session timeout')
         else if (member.revocationEndMs <= nowMs) this.#remove(step, member, 'revocation timeout')
-        else nextMs = Math.min(nextMs, member.sessionEndMs, member.revocationEndMs)
+        else if (member.expected !== null && member.expected.endMs <= nowMs)
+          this.#remove(step, member, `${member.expected.request} timeout`)
+        else nextMs = Math.min(nextMs, nextTimeoutMs(member))
       }
       this.#timeoutsCheckMs = Math.max(nextMs, nowMs + timeoutCheckMs)
     }
@@ -236,6 +290,12 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
 
   view(): ReturnType<Membership['view']> {
     return this.protocol.view(this)
+  }
+
+  #live(memberId: string): LiveMember<D> {
+    const member = this.#roster.members.get(memberId)
+    invariant(member !== undefined, 'the member was found in this step')
+    return member
   }
 
   /** A known member joins again when it was fenced, or when the response to its join was lost. */
@@ -274,6 +334,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     if (details === former) return member
     if (this.#roster.measure(member.memberId, member.instanceId, details) > memberRecordBytesMax) return tooLarge
     this.#roster.setDetails(member, details)
+    if (!details.classic) member.expected = null
     if (this.protocol.needsAssignment(former, details)) this.#raiseEpochFor(member)
     return member
   }
@@ -299,9 +360,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
       this.#remove(step, member, 'left')
     }
     const response = beat.response({ member: null, epoch: beat.epoch, heartbeatIntervalMs: 0, assignment: null })
-    this.#writer.afterChangesOf(step, member.memberId, (later, error) =>
-      later.respond(request, error === 'NONE' ? response : refusal(error)),
-    )
+    this.respondTo(step, member.memberId, request, response)
   }
 
   #remove(step: Step, member: LiveMember<D>, why: Farewell): void {
@@ -375,21 +434,25 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     const { current, details } = member
     if (current.state === 'stable' && current.epoch === targetEpoch && !member.isChanged) return
     member.isChanged = false
-    const others = (key: string, index: number) => this.#roster.holders.of(key, index).filter(each => each !== member)
     const next = reconcile(current, {
       target: protocol.wanted?.(details, member.target) ?? member.target,
       targetEpoch,
       knownEpoch: beat.epoch,
       owned: protocol.isFree === null || beat.epoch === joinEpoch ? nothing : beat.owned,
-      isFree: (key, index) => protocol.isFree?.(member, key, index, others) ?? true,
+      isFree: (key, index) => this.#isFree(member, key, index),
     })
     if (next === current) return
     this.#roster.setCurrent(member, next)
     this.#watchRevocation(step, member)
   }
 
+  #isFree(member: LiveMember<D>, key: string, index: number): boolean {
+    const others = (key: string, index: number) => this.#roster.holders.of(key, index).filter(each => each !== member)
+    return this.protocol.isFree?.(member, key, index, others) ?? true
+  }
+
   #renewSession({ at }: Step, member: LiveMember<D>): void {
-    member.sessionEndMs = at.monotonicMs + this.protocol.settings().sessionTimeoutMs
+    member.sessionEndMs = at.monotonicMs + (member.details.classic ?? this.protocol.settings()).sessionTimeoutMs
     this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, member.sessionEndMs)
   }
 
@@ -413,6 +476,10 @@ const tooLarge = refusal(
   'INVALID_REQUEST',
   `A member's ids and subscription may take ${memberRecordBytesMax} bytes together, and each id 32767.`,
 )
+
+function nextTimeoutMs({ sessionEndMs, revocationEndMs, expected }: LiveMember<unknown>): number {
+  return Math.min(sessionEndMs, revocationEndMs, expected?.endMs ?? Number.POSITIVE_INFINITY)
+}
 
 function nameOf({ memberId, instanceId, details: { clientId, clientHost } }: Member<MemberDetails>) {
   return { memberId, instanceId, clientId, clientHost }

@@ -4,7 +4,7 @@
  */
 import type { Moment } from '../../../engine/api/deadline.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import type { Membership } from '../model/membership.ts'
+import type { ClassicMembers, Membership } from '../model/membership.ts'
 import type { DescribedGroup, OffsetToCommit } from '../model/requests.ts'
 import type { Assignment, HeldAssignment } from './assignment.ts'
 
@@ -18,6 +18,8 @@ export interface MemberDetails {
   readonly clientHost: string
   /** How long the member may take to give up partitions. Unused where nothing is revoked. */
   readonly rebalanceTimeoutMs: number
+  /** Of a member that uses the classic protocol, which chooses its own session timeout. */
+  readonly classic?: { readonly sessionTimeoutMs: number } | null
 }
 
 /** `unrevoked`: it has yet to confirm giving up `revoking`. `unreleased`: it waits for partitions that others hold. */
@@ -65,6 +67,7 @@ export interface Protocol<D extends MemberDetails> {
   readonly keptBytes?: number
   /** Read for every heartbeat. */
   settings(): HeartbeatSettings
+  readonly classicMembers?: ClassicMembers
 
   /** Whether this change of a member raises the group epoch. */
   needsAssignment(former: D, next: D): boolean
@@ -133,6 +136,8 @@ export interface Heartbeat<D, R> {
   readonly owned: Assignment | null
   /** It has all fields, as after an error: the assignment is sent again. */
   readonly isFull: boolean
+  /** It stands for a JoinGroup request. */
+  readonly isClassic?: boolean
   /** `former` is null for a new member. Returns `former` itself if nothing has changed. It must change nothing. */
   details(former: D | null): D
   /** The heartbeat is valid, and the member is in the group with its new details. The assignor has not run yet. */

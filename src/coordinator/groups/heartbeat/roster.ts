@@ -23,6 +23,8 @@ export interface LiveMember<D> extends Member<D> {
   sessionEndMs: number
   /** Infinity unless it is giving up partitions. */
   revocationEndMs: number
+  /** The request that a classic member has to send next, and until when. */
+  expected: { readonly request: 'join' | 'sync'; readonly endMs: number } | null
   /** The group epoch that its last change raised: it waits for a target of that epoch. */
   awaitedEpoch: number
   /** Its details have changed since it was last reconciled. */
@@ -175,6 +177,7 @@ export class Roster<D extends MemberDetails> {
       bytes: this.measure(memberId, instanceId, details),
       sessionEndMs: Number.POSITIVE_INFINITY,
       revocationEndMs: Number.POSITIVE_INFINITY,
+      expected: null,
       awaitedEpoch: 0,
       isChanged: true,
       told: null,

@@ -17,10 +17,17 @@ import type {
   CommitRequest,
   DescribedGroup,
   FetchOffsetsRequest,
+  GroupProtocol,
   GroupState,
   GroupType,
+  HeartbeatAnswer,
+  HeartbeatRequest,
+  JoinAnswer,
+  JoinRequest,
   LeaveAnswer,
   LeaveRequest,
+  SyncAnswer,
+  SyncRequest,
 } from './requests.ts'
 
 export interface GroupKind<M extends Membership = Membership> {
@@ -64,6 +71,8 @@ export interface Membership extends OffsetRules {
   readonly isConvertible: boolean
   /** What its members hold in memory. Read after every step, so it must be cheap. */
   readonly keptBytes: number
+  /** Left out: it has no members of the classic protocol, and takes over only an empty classic group. */
+  readonly classicMembers?: ClassicMembers | undefined
 
   /** Takes over a durable record, in the order of the log: during a load, and before `done` of each write. Never throws. */
   apply(record: KindRecord): void
@@ -89,6 +98,36 @@ export interface Membership extends OffsetRules {
   fetchError(asked: Pick<FetchOffsetsRequest, 'memberId' | 'memberEpoch'>): KafkaErrorName
   /** The members for `/api/v1`, with assignments in the classic consumer protocol's format. */
   view(): Pick<DescribedGroup, 'protocol' | 'members'>
+}
+
+/** How a membership takes over a classic group with members, and serves members of the classic protocol. */
+export interface ClassicMembers {
+  /** Called on a new membership, whose first write then has these members. Returns why it cannot take them, or null. */
+  inherit(step: Step, group: ClassicGeneration): string | null
+  /** `newMemberId` is for a member that has none yet. */
+  join(step: Step, request: Pending<JoinAnswer>, asked: JoinRequest, newMemberId: string): void
+  sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void
+  heartbeat(step: Step, asked: HeartbeatRequest): HeartbeatAnswer
+  /** The group as DescribeGroups shows it; null while it has no classic member. */
+  describe(): Pick<DescribedGroup, 'state' | 'protocol' | 'members'> | null
+}
+
+export interface ClassicGeneration {
+  readonly protocolType: string | null
+  readonly protocol: string | null
+  readonly generation: number
+  readonly members: readonly {
+    readonly memberId: string
+    readonly instanceId: string | null
+    readonly clientId: string
+    readonly clientHost: string
+    readonly sessionMs: number
+    readonly rebalanceMs: number
+    readonly protocols: readonly GroupProtocol[]
+    readonly assignment: Buffer
+    /** It has never been in a generation. */
+    readonly isNew: boolean
+  }[]
 }
 
 /** Valid during one call only. The coordinator performs what is asked of it in order, after the call. */
@@ -123,7 +162,7 @@ export function isRefused(response: object): response is Refused {
 /** A request to a group of one kind. A group of another kind, or none, is GROUP_ID_NOT_FOUND. */
 export interface KindRequest<M extends Membership, R> {
   readonly groupId: string
-  /** It may begin the group, or convert an empty one. That happens only if the new membership `exists` after `run`. */
+  /** It may begin the group, or convert one. That happens only if the new membership `exists` after `run`. */
   readonly creates: boolean
   /** About how much memory it adds, for the node's bound on members; left out: none. */
   readonly bytes?: number

@@ -1,15 +1,20 @@
 /**
  * A random walk of one consumer group over the real record formats. Clients come, go, change their subscriptions and lose responses;
  * topics come, grow and go; writes fail, whole or in part; the log is rewritten; the coordinator crashes. No partition ever has two
- * owners, among the clients or after any prefix of the log, and when the faults end the group converges.
+ * owners, among the clients or after any prefix of the log, and when the faults end the group converges. Committed offsets survive.
+ *
+ * A migration begins with a classic group, mixes both protocols, and ends with the classic members alone.
  */
 import assert from 'node:assert/strict'
 import type { Prng } from '../../../../base/prng.ts'
 import type { ConsumerGroupHeartbeatResponse } from '../../../../wire/messages/consumer-group-heartbeat.ts'
+import type { Group } from '../../classic/state.ts'
 import { eachPartition } from '../../heartbeat/assignment.ts'
 import { isRefused, type Refused } from '../../model/membership.ts'
+import type { CommitAnswer } from '../../model/requests.ts'
 import type { ConsumerGroup } from '../protocol.ts'
-import { ConsumerWorld, rebalanceTimeoutMs } from './world.ts'
+import { ClassicClient } from './classic-client.ts'
+import { ConsumerWorld, parse, rebalanceTimeoutMs } from './world.ts'
 
 const topicNames = ['a', 'b', 'c']
 
@@ -44,17 +49,35 @@ class Client {
 
 export function walk(random: Prng, steps: number): void {
   const walker = new Walker(random)
-  for (let step = 0; step < steps; step++) {
-    walker.act()
-    walker.check()
-  }
+  walker.wander(steps, 0)
   walker.converge()
+  walker.end()
+}
+
+export function migrationWalk(random: Prng, steps: number): void {
+  const walker = new Walker(random)
+  walker.formClassicGroup()
+  walker.wander(random.pick([0, 5, 20, 60]), 1)
+  walker.convert()
+  walker.wander(steps, 0.6)
+  walker.convert()
+  walker.converge()
+  walker.rollBack()
+  walker.converge()
+  walker.end()
 }
 
 class Walker {
   readonly #random: Prng
   readonly #world = new ConsumerWorld()
   #clients: Client[] = []
+  #classics: ClassicClient[] = []
+  /** The chance that a client that starts is a classic one. */
+  #classicShare = 0
+  /** The highest offset of each partition whose commit was acknowledged. */
+  readonly #committed = new Map<string, number>()
+  /** What each client that is not fenced owned at the last check. */
+  #ownedBefore = new Map<Client | ClassicClient, ReadonlySet<string>>()
   #ids = 0
   #losesResponses = true
   #checkedRecords = 0
@@ -63,46 +86,116 @@ class Walker {
     this.#random = random
     this.#world.configure({ assignmentIntervalMs: random.pick([0, 0, 1000]) })
     this.#world.setTopic('a', 4)
-    this.#world.onGone = (memberId, why) => {
-      const client = this.#clients.find(each => each.memberId === memberId)
-      if (client !== undefined && why.endsWith('timeout')) client.isFenced = true
+    this.#world.onNews = news => {
+      if (news.of === 'gone' && news.why.endsWith('timeout'))
+        for (const client of this.#all) client.isFenced ||= client.memberId === news.member.memberId
+      // A classic group goes on without the static members that have not joined.
+      const isClassic = this.#world.whole.membership === null
+      if (news.of === 'rebalanced' && isClassic)
+        for (const client of this.#classics) client.isFenced ||= !(client.isWaiting && client.next === 'join')
     }
   }
 
-  act(): void {
+  get #all(): (Client | ClassicClient)[] {
+    return [...this.#clients, ...this.#classics]
+  }
+
+  wander(steps: number, classicShare: number): void {
+    this.#classicShare = classicShare
+    for (let step = 0; step < steps; step++) {
+      this.#act()
+      this.check()
+    }
+  }
+
+  /** It may be left in any state of a rebalance. */
+  formClassicGroup(): void {
+    for (let round = this.#random.between(6, 16); round > 0; round--) {
+      if (this.#classics.length < 2 || this.#random.chance(0.15)) this.#start(true)
+      this.#round(1)
+    }
+  }
+
+  /** A client of the new protocol joins, and the writes that follow often fail or are cut off. */
+  convert(): void {
+    const [random, world] = [this.#random, this.#world]
+    if (this.#clients.length === 0) this.#start(false)
+    for (let attempt = random.between(1, 3); attempt > 0; attempt--) {
+      this.#beat(random.pick(this.#clients))
+      for (let i = random.between(0, 2); i > 0; i--) if (this.#classics.length > 0) random.pick(this.#classics).act()
+      if (random.chance(0.4)) world.written('COORDINATOR_NOT_AVAILABLE', random.between(0, 24))
+      if (random.chance(0.3)) this.#rewrite()
+      if (random.chance(0.4)) this.#crash()
+      this.check()
+    }
+  }
+
+  /** The classic members remain, and have to follow a change of the topics without any heartbeat of the new protocol. */
+  rollBack(): void {
+    for (const client of this.#clients) this.#stop(client)
+    this.#changeTopic('a')
+  }
+
+  #act(): void {
     const random = this.#random
     const world = this.#world
-    const client = this.#clients.length === 0 ? null : random.pick(this.#clients)
+    const client = this.#all.length === 0 ? null : random.pick(this.#all)
     const roll = random.between(0, 99)
-    if (roll < 4 || client === null) this.#start()
-    else if (roll < 44) this.#beat(client)
-    else if (roll < 58) this.#takeOver(client)
+    if (roll < 4 || client === null) this.#start(random.chance(this.#classicShare))
+    else if (roll < 7) this.#commit(client)
+    else if (roll < 58 && client instanceof ClassicClient) client.act()
+    else if (roll < 44 && client instanceof Client) this.#beat(client)
+    else if (roll < 58 && client instanceof Client) this.#takeOver(client)
     else if (roll < 78) world.written()
     else if (roll < 81) world.written('COORDINATOR_NOT_AVAILABLE', random.between(0, 12))
     else if (roll < 88) world.pass(random.pick([1, 200, 200, 1000, 5000, 5000, rebalanceTimeoutMs, 30_000]))
     else if (roll < 90) this.#subscribe(client)
     else if (roll < 93) this.#stop(client)
     else if (roll < 96) this.#changeTopic(random.pick(topicNames))
-    else if (roll < 98) world.rewrite()
+    else if (roll < 98) this.#rewrite()
     else this.#crash()
   }
 
   check(): void {
     const world = this.#world
-    const active = this.#clients.filter(({ isFenced }) => !isFenced)
+    const active = this.#all.filter(({ isFenced }) => !isFenced)
     assertDisjoint(
-      active.map(({ owned, told }) => new Set([...owned, ...(told ?? [])])),
+      active.map(client => new Set([...client.owned, ...((client instanceof Client && client.told) || [])])),
       'among the clients',
     )
     assertDisjoint(holdings(world.group), 'at the coordinator')
     while (this.#checkedRecords < world.log.length) {
-      assertDisjoint(holdings(world.replayed(++this.#checkedRecords)), `after ${this.#checkedRecords} records`)
+      this.#checkLoad(world.replayed(++this.#checkedRecords), `after ${this.#checkedRecords} records`)
+    }
+    this.#ownedBefore = new Map(active.map(client => [client, new Set(client.owned)]))
+    for (const [name, offset] of this.#committed) {
+      const { topicId, partition } = parse(name)
+      assert.ok((world.whole.offsets.get(topicId)?.get(partition)?.offset ?? -1) >= offset, 'a committed offset stays')
     }
     // KIP-1251: whatever epoch it knows, a member can commit what it has and is to keep.
-    for (const { memberId, epoch, owned, isWaiting } of active) {
-      const held = new Set(holdings(world.group, memberId)[0])
-      const kept = [...owned].filter(partition => held.has(partition))
-      if (kept.length > 0 && !isWaiting) assert.equal(world.commitError(memberId, epoch, kept), 'NONE')
+    for (const client of active) {
+      const held = new Set(holdings(world.group, client.memberId)[0])
+      const kept = [...client.owned].filter(partition => held.has(partition))
+      const isClassic = client instanceof ClassicClient
+      if (kept.length === 0 || client.isWaiting || (isClassic && client.next !== 'heartbeat')) continue
+      assert.equal(
+        world.group.commitError({ ...world.commitOf(client, kept), predatesMemberEpochs: isClassic }),
+        'NONE',
+      )
+    }
+  }
+
+  #checkLoad({ membership, members }: Group, where: string): void {
+    const group = membership as ConsumerGroup | null
+    if (group !== null) assertDisjoint(holdings(group), where)
+    for (const [{ memberId, owned, isFenced }, before] of this.#ownedBefore) {
+      if (isFenced || !this.#all.some(client => client.owned === owned)) continue
+      const isHeld = (one: string) =>
+        group === null ? members.has(memberId) : holdings(group, memberId)[0]?.includes(one)
+      assert.ok(
+        [...owned].every(one => !before.has(one) || isHeld(one)),
+        `a load knows the owner of each partition ${where}`,
+      )
     }
   }
 
@@ -110,37 +203,32 @@ class Walker {
     const world = this.#world
     this.#losesResponses = false
     // Longer than a session, so that those that stopped without a word are gone.
-    for (let round = 0; round < 20; round++) {
-      for (const client of this.#clients) {
-        this.#takeOver(client)
-        this.#beat(client)
-      }
-      world.writeAll()
-      world.pass(4000)
-      this.check()
-    }
+    for (let round = 0; round < (this.#classicShare === 0 ? 20 : 30); round++)
+      this.#round(this.#classicShare === 0 ? 4000 : 3000)
     const { group } = world
     assert.equal(world.waiting, 0, 'every request has its response')
-    assert.equal(group.state, this.#clients.length === 0 ? 'Empty' : 'Stable')
-    assert.deepEqual([...group.members.keys()].sort(), this.#clients.map(({ memberId }) => memberId).sort())
-    const wantedBy = ({ names, pattern }: Client) =>
+    assert.equal(group.state, this.#all.length === 0 ? 'Empty' : 'Stable')
+    assert.deepEqual([...group.members.keys()].sort(), this.#all.map(({ memberId }) => memberId).sort())
+    const wantedBy = ({ names, pattern }: Client | ClassicClient) =>
       world
         .topics()
         .filter(({ name }) => names.includes(name) || (pattern !== '' && pattern.includes(name)))
         .flatMap(({ id, partitions }) => Array.from({ length: partitions.length }, (_, index) => `${id}/${index}`))
-    for (const client of this.#clients)
+    for (const client of this.#all)
       for (const partition of client.owned) assert.ok(wantedBy(client).includes(partition), 'it owns what it wants')
-    const owned = this.#clients.flatMap(client => [...client.owned])
-    assert.deepEqual(owned.sort(), [...new Set(this.#clients.flatMap(wantedBy))].sort(), 'every partition has an owner')
+    const owned = this.#all.flatMap(client => [...client.owned])
+    assert.deepEqual(owned.sort(), [...new Set(this.#all.flatMap(wantedBy))].sort(), 'every partition has an owner')
 
     world.writeAll()
     const [before, epoch] = [holdings(group).map(String).sort(), world.group.epoch]
     world.reload()
-    for (const client of this.#clients) this.#beat(client)
-    world.writeAll()
+    this.#round(0)
     assert.deepEqual(holdings(world.group).map(String).sort(), before, 'a failover moves nothing')
     assert.equal(world.group.epoch, epoch, 'a failover begins no rebalance')
+  }
 
+  end(): void {
+    const world = this.#world
     world.pass(100_000)
     world.writeAll()
     assert.equal(world.group.keptBytes, 0)
@@ -150,27 +238,73 @@ class Walker {
     )
   }
 
-  #start(): void {
-    if (this.#clients.length >= 6) return
-    const wanted = this.#random.pick([null, null, 'x', 'y'])
-    const isTaken = this.#clients.some(({ instanceId }) => instanceId === wanted)
-    const client = new Client(`m${++this.#ids}`, isTaken ? null : wanted)
-    this.#subscribe(client)
-    this.#clients.push(client)
+  #round(ms: number): void {
+    for (const client of this.#clients) {
+      this.#takeOver(client)
+      this.#beat(client)
+    }
+    for (const client of this.#classics) client.act()
+    this.check()
+    this.#world.writeAll()
+    this.#world.pass(ms)
+    this.check()
   }
 
-  #subscribe(client: Client): void {
+  #start(isClassic: boolean): void {
+    if ((isClassic ? this.#classics : this.#clients).length >= 6) return
+    const wanted = this.#random.pick([null, null, 'x', 'y'])
+    const isTaken = this.#all.some(({ instanceId }) => instanceId === wanted)
+    const instanceId = isTaken ? null : wanted
+    const client = isClassic ? this.#newClassic(instanceId) : new Client(`m${++this.#ids}`, instanceId)
+    this.#subscribe(client)
+    if (client instanceof Client) this.#clients.push(client)
+    else this.#classics.push(client)
+  }
+
+  #newClassic(instanceId: string | null): ClassicClient {
+    const client: ClassicClient = new ClassicClient(this.#world, {
+      instanceId,
+      isCooperative: this.#random.chance(0.6),
+      requiresKnownMember: this.#random.chance(0.8),
+      losesResponse: () => !this.#classics.includes(client) || (this.#losesResponses && this.#random.chance(0.1)),
+      uuid: () => String(++this.#ids),
+    })
+    return client
+  }
+
+  #commit(client: Client | ClassicClient): void {
+    const [partitions, offset] = [[...client.owned], ++this.#ids]
+    const commit = this.#world.commitOf(client, partitions, offset)
+    this.#world.ask<CommitAnswer>(
+      request => ({ do: 'commit', request, commit }),
+      ({ errors }) => {
+        for (const [i, partition] of partitions.entries())
+          if (errors[i] === 'NONE') this.#committed.set(partition, offset)
+      },
+    )
+  }
+
+  #subscribe(client: Client | ClassicClient): void {
     const random = this.#random
     client.names = topicNames.filter(() => random.chance(0.6))
+    if (client instanceof ClassicClient) {
+      if (client.next === 'heartbeat') client.next = 'join'
+      return
+    }
     client.pattern = random.pick(['', '', 'a|b', 'b|c'])
     client.assignor = random.pick([null, null, 'range', 'uniform'])
     client.isFull = true
   }
 
-  #stop(client: Client): void {
+  #stop(client: Client | ClassicClient): void {
     const { memberId, instanceId } = client
     this.#clients = this.#clients.filter(each => each !== client)
+    this.#classics = this.#classics.filter(each => each !== client)
     if (this.#random.chance(0.3)) return
+    if (client instanceof ClassicClient) {
+      client.leave()
+      return
+    }
     const memberEpoch = instanceId !== null && this.#random.chance(0.7) ? -2 : -1
     this.#world.heartbeat({ memberId, instanceId, memberEpoch }, () => {})
   }
@@ -220,10 +354,20 @@ class Walker {
   #changeTopic(name: string): void {
     const count = this.#world.topicByName(name)?.partitions.length ?? 0
     this.#world.setTopic(name, count > 0 && this.#random.chance(0.4) ? 0 : count + this.#random.between(1, 3))
+    // Classic clients know topics by name only.
+    for (const { owned } of this.#classics)
+      for (const partition of owned) if (!this.#world.topicById(parse(partition).topicId)) owned.delete(partition)
+  }
+
+  #rewrite(): void {
+    this.#world.rewrite()
+    this.check()
+    if (this.#random.chance(0.5)) this.#world.moveLogStart()
   }
 
   #crash(): void {
-    this.#world.reload(this.#random.between(0, 12))
+    this.#world.reload(this.#random.between(0, 24))
+    for (const client of this.#classics) client.disconnect()
     for (const client of this.#clients) Object.assign(client, { isWaiting: false, isFull: true })
   }
 }

@@ -1,0 +1,237 @@
+/**
+ * Members of the classic protocol in a consumer group. No member leads, and a member's generation is its member epoch.
+ *
+ *     Heartbeat   renews the session, and says REBALANCE_IN_PROGRESS when the member has a step to make towards its target
+ *     JoinGroup   makes that step: it is the core's heartbeat, with the partitions that the subscription says the member still owns
+ *     SyncGroup   reads the result
+ */
+
+import { type Assignment, assignmentOf, eachPartition, has, hold } from '../heartbeat/assignment.ts'
+import { joinEpoch, type Member } from '../heartbeat/protocol.ts'
+import type { AssignedTopic } from '../model/assignment.ts'
+import { encodeConsumerAssignment } from '../model/assignment.ts'
+import {
+  type ClassicGeneration,
+  type ClassicMembers,
+  isRefused,
+  type Pending,
+  type Refused,
+  refusal,
+  type Step,
+} from '../model/membership.ts'
+import type {
+  HeartbeatAnswer,
+  HeartbeatRequest,
+  JoinAnswer,
+  JoinRequest,
+  SyncAnswer,
+  SyncRequest,
+} from '../model/requests.ts'
+import { type ClassicSubscription, encodeSubscription, readAssignment, readSubscription } from './classic-formats.ts'
+import type { ConsumerDetails } from './member.ts'
+import type { ConsumerGroup } from './protocol.ts'
+import type { Topics } from './subscriptions.ts'
+
+const protocolType = 'consumer'
+
+export class ClassicConsumers implements ClassicMembers {
+  readonly #group: () => ConsumerGroup
+  readonly #topics: Topics
+
+  constructor(group: () => ConsumerGroup, topics: Topics) {
+    this.#group = group
+    this.#topics = topics
+  }
+
+  inherit(step: Step, classic: ClassicGeneration): string | null {
+    const group = this.#group()
+    const { allowsUpgrade, sizeMax } = group.protocol.settings()
+    if (!allowsUpgrade) return 'group.consumer.migration.policy does not allow it'
+    if (classic.protocolType !== protocolType) return 'its protocol type is not consumer'
+    if (classic.members.length > sizeMax) return 'it has more members than group.consumer.max.size'
+    const heirs = []
+    for (const member of classic.members) {
+      const protocol = member.protocols.find(({ name }) => name === classic.protocol) ?? member.protocols[0]
+      const subscription = protocol && readSubscription(protocol.metadata)
+      const assignment = readAssignment(member.assignment)
+      if (!subscription || assignment === null)
+        return 'a subscription or an assignment is not in the format of consumers'
+      if (assignment.hasUserData) return 'its assignor puts user data into the assignments, which would be lost'
+      // A new member owns nothing and may not know its id. It joins again.
+      if (!member.isNew) heirs.push({ member, subscription, assignment, held: new Map<string, Map<number, number>>() })
+    }
+
+    const epoch = Math.max(classic.generation, 1)
+    const taken = new Map<string, Map<number, number>>()
+    const claim = (held: typeof taken, topics: readonly AssignedTopic[]) => {
+      for (const [key, index] of eachPartition(this.#partitions(topics)))
+        if (!has(taken, key, index)) for (const into of [taken, held]) hold(into, key, index, epoch)
+    }
+    for (const { held, assignment } of heirs) claim(held, assignment.topics)
+    // During a rebalance a cooperative member keeps partitions that are in no assignment. A static one that missed generations has old claims.
+    const newestFirst = heirs.toSorted((a, b) => b.subscription.generation - a.subscription.generation)
+    for (const { held, subscription } of newestFirst) claim(held, subscription.owned)
+    const members = heirs.map(({ member, subscription, held }) => ({
+      memberId: member.memberId,
+      instanceId: member.instanceId,
+      details: detailsOf(
+        { ...member, sessionTimeoutMs: member.sessionMs, rebalanceTimeoutMs: member.rebalanceMs },
+        subscription,
+      ),
+      target: assignmentOf(Array.from(held, ([key, epochs]) => [key, epochs.keys()] as const)),
+      current: { epoch, previousEpoch: epoch, state: 'stable' as const, assigned: held, revoking: new Map() },
+    }))
+    return group.inherit(step, epoch, members) ? null : 'the subscription of a member is too large'
+  }
+
+  join(step: Step, request: Pending<JoinAnswer>, asked: JoinRequest, newMemberId: string): void {
+    const group = this.#group()
+    const { instanceId, protocols } = asked
+    const [protocol] = protocols
+    const subscription = protocol && asked.protocolType === protocolType && readSubscription(protocol.metadata)
+    if (!subscription || !(group.protocol.settings().allowsMixing || this.#firstProtocol() !== null)) {
+      step.respond(request, refusal('INCONSISTENT_GROUP_PROTOCOL'))
+      return
+    }
+    const memberId = asked.memberId || newMemberId
+    const response = {
+      generation: -1,
+      protocolType: null,
+      protocol: null,
+      leader: '',
+      skipAssignment: false,
+      memberId,
+      members: [],
+    }
+    if (asked.memberId === '' && instanceId === null && asked.requiresKnownMember) {
+      step.respond(request, { ...response, error: 'MEMBER_ID_REQUIRED' })
+      return
+    }
+    // The ids that were given out are not kept. An unknown one that owns partitions is that of a removed member, which must drop them.
+    const mayBeNew = instanceId === null && !group.members.has(memberId) && subscription.owned.every(isEmpty)
+    const known = asked.memberId === '' || mayBeNew ? null : this.#find(asked)
+    if (known !== null && isRefused(known)) {
+      step.respond(request, known)
+      return
+    }
+    group.heartbeat<JoinAnswer>(step, request, {
+      memberId,
+      instanceId,
+      epoch: known?.current.epoch ?? joinEpoch,
+      owned: this.#partitions(subscription.owned),
+      isFull: true,
+      isClassic: true,
+      details: () => detailsOf(asked, subscription),
+      accepted: () => group.expect(step, memberId, 'sync'),
+      response: ({ epoch }) => ({
+        ...response,
+        error: 'NONE',
+        generation: epoch,
+        protocolType,
+        protocol: protocol.name,
+      }),
+    })
+  }
+
+  /** What a member has is its own until it joins again, so it gets that even if its target has changed since. */
+  sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void {
+    const group = this.#group()
+    const member = this.#findInGeneration(asked)
+    if (isRefused(member)) {
+      step.respond(request, member)
+      return
+    }
+    const { memberId, details, current } = member
+    const protocol = details.classic?.protocols.find(({ name }) => name === (asked.protocol ?? name))?.name
+    if (protocol === undefined || (asked.protocolType ?? protocolType) !== protocolType) {
+      step.respond(request, refusal('INCONSISTENT_GROUP_PROTOCOL'))
+      return
+    }
+    const topics = group.protocol
+      .named(current.assigned)
+      .map(({ topicName, partitions }) => ({ topic: topicName, partitions }))
+    group.expect(step, memberId, null)
+    group.keepAlive(step, memberId)
+    group.respondTo<SyncAnswer>(step, memberId, request, {
+      error: 'NONE',
+      protocolType,
+      protocol,
+      assignment: encodeConsumerAssignment(topics),
+    })
+  }
+
+  heartbeat(step: Step, asked: HeartbeatRequest): HeartbeatAnswer {
+    const group = this.#group()
+    const member = this.#findInGeneration(asked)
+    if (isRefused(member)) return { error: member.error }
+    if (!group.keepAlive(step, member.memberId)) return { error: 'NONE' }
+    group.expect(step, member.memberId, 'join')
+    return { error: 'REBALANCE_IN_PROGRESS' }
+  }
+
+  describe(): ReturnType<ClassicMembers['describe']> {
+    const group = this.#group()
+    const protocol = this.#firstProtocol()
+    if (protocol === null) return null
+    const metadataOf = ({ details }: Member<ConsumerDetails>) =>
+      details.classic?.protocols[0]?.metadata ?? encodeSubscription(group.protocol.subscriptions.namesOf(details))
+    const metadata = Array.from(group.members.values(), metadataOf)
+    const members = group.view().members.map((member, i) => ({ ...member, metadata: metadata[i] ?? member.metadata }))
+    return { state: group.state === 'Stable' ? 'Stable' : 'PreparingRebalance', protocol, members }
+  }
+
+  /** The preferred assignor of the first classic member; null if there is no such member. */
+  #firstProtocol(): string | null {
+    for (const { details } of this.#group().members.values())
+      if (details.classic) return details.classic.protocols[0]?.name ?? ''
+    return null
+  }
+
+  #find({
+    memberId,
+    instanceId,
+  }: Pick<HeartbeatRequest, 'memberId' | 'instanceId'>): Member<ConsumerDetails> | Refused {
+    const member = this.#group().find(memberId, instanceId)
+    return isRefused(member) || member.details.classic !== null ? member : refusal('UNKNOWN_MEMBER_ID')
+  }
+
+  #findInGeneration(asked: HeartbeatRequest): Member<ConsumerDetails> | Refused {
+    const member = this.#find(asked)
+    return isRefused(member) || member.current.epoch === asked.generation ? member : refusal('ILLEGAL_GENERATION')
+  }
+
+  /** By topic id, and only those that exist. */
+  #partitions(topics: readonly AssignedTopic[]): Assignment {
+    return assignmentOf(
+      topics.flatMap(({ topic, partitions }) => {
+        const found = this.#topics.topicByName(topic)
+        return found === undefined
+          ? []
+          : [[found.id, partitions.filter(index => index >= 0 && index < found.partitions.length)] as const]
+      }),
+    )
+  }
+}
+
+function isEmpty({ partitions }: AssignedTopic): boolean {
+  return partitions.length === 0
+}
+
+function detailsOf(
+  asked: Pick<JoinRequest, 'clientId' | 'clientHost' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs' | 'protocols'>,
+  { topicNames, rackId }: ClassicSubscription,
+): ConsumerDetails {
+  const { clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols } = asked
+  const classic = { sessionTimeoutMs, protocols }
+  return {
+    clientId,
+    clientHost,
+    rebalanceTimeoutMs,
+    rackId,
+    topicNames,
+    pattern: null,
+    principal: null,
+    assignor: null,
+    classic,
+  }
+}
