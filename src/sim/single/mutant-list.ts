@@ -279,7 +279,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'takes a refused write of a group for durable',
     scenario: 'groups',
-    seedsMax: 40,
+    seedsMax: 120,
     bug: edit(
       'coordinator/state/state-log.ts',
       "done(errors.get(keyOf(producer)) ?? 'COORDINATOR_NOT_AVAILABLE')",
