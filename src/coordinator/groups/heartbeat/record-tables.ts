@@ -4,7 +4,7 @@ import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { decodeRecordPart, encodeRecordPart } from '../model/offsets-format.ts'
 
-interface RecordTable<K extends Message, V extends Message> {
+export interface RecordTable<K extends Message, V extends Message> {
   readonly type: number
   readonly key: K
   readonly value: V
