@@ -6,6 +6,7 @@ import { describe, it } from 'node:test'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import type { Metric } from '../src/server/http/metric.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
+import { countMsMax, queueLines } from '../src/server/http/queue-snapshot.ts'
 import { linesOfOne, lookUpsMax } from '../src/server/http/snapshot.ts'
 import { root } from './support/source.ts'
 
@@ -31,7 +32,8 @@ seconds, and compresses it if the client asks.
 
 Every topic and consumer group has its own series, up to a total of \`tidelog.metrics.series.max\` (200,000; also exported as
 \`tidelog_metrics_series_max\`). A partition needs about ${linesOfOne.partition} series, and each committed offset of a group needs ${linesOfOne.offset}.
-Groups come first, then topics, in order of name. A topic is included completely or not at all. \`tidelog_metrics_left_out\` counts what is
+A queue needs ${queueLines.partition} for each partition.
+Groups come first, then queues, then topics, in order of name. A topic is included completely or not at all. \`tidelog_metrics_left_out\` counts what is
 omitted: alert on it. Metrics without labels always cover all topics and groups.
 
 To select groups and topics, set \`tidelog.metrics.groups\` and \`tidelog.metrics.topics\`: \`--set 'tidelog.metrics.groups=billing,checkout-*'\`.
@@ -44,6 +46,14 @@ Scrape every node. Each node reports the partitions that it leads and the consum
 partitions without a leader. So each series comes from one node at a time, and sums over all nodes are correct.
 The exception is \`tidelog_cluster_*\`: every node reports these for the whole cluster, so take their maximum.
 
+## Queues
+
+The group's coordinator reports the counts of a [queue](queues.md), also after a restart and while it has no workers. A queue appears once a worker has asked for a record.
+The coordinator asks the partition leaders, for at most ${countMsMax / 1000} seconds in a scrape. A partition without a response has no series, and counts in \`tidelog_queue_unknown_partitions\`.
+So does an idle partition whose leader uses over half of its memory for queues. The age of a delayed record includes its delay.
+
+Each leader reports the deliveries and acknowledgements that it has served, so sum these counters over the nodes. They start anew when a group's queues return to a node.
+
 ## Useful queries
 
 | what | PromQL |
@@ -51,6 +61,8 @@ The exception is \`tidelog_cluster_*\`: every node reports these for the whole c
 | produce latency, 99th percentile | \`histogram_quantile(0.99, rate(tidelog_request_seconds_bucket{api="Produce"}[5m]))\` |
 | fsync latency, 99th percentile | \`histogram_quantile(0.99, rate(tidelog_journal_sync_seconds_bucket[5m]))\` |
 | consumer lag, in seconds and in records | \`max by (consumergroup) (tidelog_group_lag_seconds)\`, \`sum by (consumergroup) (kafka_consumergroup_lag)\` |
+| a queue's backlog, and its age | \`sum by (group) (tidelog_queue_ready_records)\`, \`max by (group) (tidelog_queue_oldest_age_seconds)\` |
+| jobs finished per second | \`sum by (group) (rate(tidelog_queue_acknowledgements_total{type="accept"}[5m]))\` |
 | cache hit ratio | \`rate(tidelog_cache_hit_bytes_total[5m]) / rate(tidelog_fetched_bytes_total[5m])\` |
 | free disk space, as a ratio | \`tidelog_disk_free_bytes / tidelog_disk_total_bytes\` |
 

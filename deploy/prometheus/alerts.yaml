@@ -37,6 +37,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+      - alert: TidelogQueueBehind
+        expr: max by (group, topic) (tidelog_queue_oldest_age_seconds and tidelog_queue_ready_records > 0) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The oldest job of {{ $labels.group }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+      - alert: TidelogQueueJobsExpire
+        expr: sum by (group, topic) (delta(tidelog_queue_expired_records[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Retention deletes jobs from {{ $labels.topic }} before {{ $labels.group }} has finished them"
+      - alert: TidelogQueueCountsMissing
+        expr: max by (group) (tidelog_queue_unknown_partitions) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions of the queue {{ $labels.group }} have no counts: alerts do not cover them"
+      - alert: TidelogDeadLettersStuck
+        expr: sum by (group, topic) (tidelog_queue_stuck_dead_letters) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} dead letters of {{ $labels.group }} cannot be written"
+      - alert: TidelogQueueMemoryFull
+        expr: tidelog_queue_memory_bytes > tidelog_queue_memory_bytes_max
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The memory for queues is full on {{ $labels.instance }}: its queues deliver no new records"
       - alert: TidelogSyncsSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tidelog_journal_sync_seconds_bucket[5m]))) > 0.25
         for: 10m

@@ -5,6 +5,7 @@
 import { TidelogError } from '../base/errors.ts'
 import { Opened } from '../base/opened.ts'
 import type { Broker } from '../broker/broker.ts'
+import { troubleNotes } from '../broker/queues/trouble.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
 import { nodeClock, whileAlive } from '../platform/clock.ts'
@@ -134,6 +135,10 @@ export class Server implements AsyncDisposable {
 
     watchCluster(health, engine.backend.engine, nodeClock)
     health.watchStore(() => engine.backend.engine.archive)
+    health.watchQueues(() => {
+      const { engine: storage, broker } = engine.backend
+      return troubleNotes(new Map([[storage.nodeId, broker.queues.loaded.trouble()]]), () => false)
+    })
     health.ready()
     addOns?.begin()
     return parts

@@ -41,7 +41,7 @@ describe('any node of three', () => {
       assert.equal(JSON.parse(await say(id, 'STATE tides')).partitions[0].high_watermark, 3)
       // On a slow machine some node is still reading its part of the groups' log, and says so.
       const groups = await eventually(30_000, 'the groups', async () => (await get(id, 'groups')).groups)
-      assert.deepEqual(groups, [{ id: 'text', state: 'Empty', protocolType: '' }])
+      assert.deepEqual(groups, [{ id: 'text', type: 'classic', state: 'Empty', protocolType: '' }])
       assert.equal((await get(id, 'groups/text')).lag, 0)
     }
   })

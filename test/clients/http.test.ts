@@ -188,12 +188,13 @@ describe('the HTTP door', () => {
 
       type Listed = { groups: { id: string; state: string; protocolType: string }[] }
       const { groups } = await json<Listed>(port, '/api/v1/groups')
-      assert.deepEqual(groups, [{ id: 'a/b "c"', state: 'Stable', protocolType: 'consumer' }])
+      assert.deepEqual(groups, [{ id: 'a/b "c"', type: 'classic', state: 'Stable', protocolType: 'consumer' }])
       const path = `/api/v1/groups/${encodeURIComponent('a/b "c"')}`
       const group = await json<Record<string, unknown> & { lagSeconds: number; members: object[] }>(port, path)
       const { lagSeconds, members, offsets, ...head } = group as typeof group & { offsets: { lagSeconds: number }[] }
       assert.deepEqual(head, {
         id: 'a/b "c"',
+        type: 'classic',
         state: 'Stable',
         protocolType: 'consumer',
         protocol: 'range',

@@ -1,6 +1,6 @@
 /** A group as people are shown it. Its coordinator knows; other nodes ask it, and pass on what it says. */
 import type { Offset } from '../../base/ids.ts'
-import type { DescribedGroup, GroupState } from '../../coordinator/groups/model/requests.ts'
+import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
@@ -16,6 +16,7 @@ import {
   nullableString,
   string,
   struct,
+  tagged,
 } from '../../wire/messages/schema.ts'
 import type { LookUps } from '../records/record-times.ts'
 
@@ -81,22 +82,24 @@ const response = message({
       }),
     ),
     leftOut: int32,
+    type: tagged(0, 0, string, 'classic'),
   },
 })
 
 export const viewGroupApi = peerApi('ViewGroup', request, response)
 
 export function encodeView({ described, offsets, leftOut }: GroupView): Draft<typeof response> {
-  const { state, protocolType, protocol, members } = described
+  const { type = 'classic', state, protocolType, protocol, members } = described
   const told = offsets.map(one => ({ ...one, lagSeconds: one.lagSeconds ?? -1 }))
-  return { errorCode: 0, state, protocolType, protocol, members, offsets: told, leftOut }
+  return { errorCode: 0, type, state, protocolType, protocol, members, offsets: told, leftOut }
 }
 
 export function decodeView(groupId: string, answer: Body<typeof response>): GroupView {
-  const { errorCode, offsets, leftOut, state, ...rest } = answer
+  const { errorCode, offsets, leftOut, state, type, ...rest } = answer
+  const kind = type === 'classic' ? {} : { type: type as GroupType }
   const error = kafkaErrorName(errorCode)
   return {
-    described: { error, message: null, groupId, state: state as GroupState, ...rest },
+    described: { error, message: null, groupId, state: state as GroupState, ...kind, ...rest },
     offsets: offsets.map(one => ({
       ...one,
       end: one.end as Offset,

@@ -8,12 +8,16 @@ import { type ShownMetrics, shownMetrics } from '../../config/shown-metrics.ts'
 import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-prices.ts'
 import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
 import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
+import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
 import { type ConfigSource, describeTopicConfigs } from '../admin/described-configs.ts'
+import type { NodeQueues } from '../queues/node-queues.ts'
+import { queueTroubleApi, troubleNotes } from '../queues/trouble.ts'
 import type { LookUps, RecordTimes } from '../records/record-times.ts'
 import type { BrokerParts } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -37,6 +41,7 @@ export interface TopicConfig {
 
 export interface OverviewParts extends BrokerParts {
   readonly routing: Routing
+  readonly nodeQueues: Pick<NodeQueues, 'loaded' | 'serviceFor'>
   /** Reaches the groups and partitions of other nodes; null on a standalone node. */
   readonly cluster: ClusterRouting | null
 }
@@ -102,6 +107,20 @@ export class Overview {
     }
     const isComplete = here.isComplete && answers.every(answer => answer?.errorCode === kafkaErrors.NONE)
     return { isComplete, groups: this.#seen([...all.values()]) }
+  }
+
+  /** What is wrong with the queues of all nodes that respond. Below the feature level of queues, other nodes may not know the request. */
+  async queueNotes(): Promise<readonly ClusterNote[]> {
+    const { forwarder, storage, nodeQueues } = this.#parts
+    if (!groupConfigsOf(storage).hasLevel) return []
+    const byNode = new Map([[storage.nodeId, nodeQueues.loaded.trouble()]])
+    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
+    const asking = others.map(async ({ nodeId }) => {
+      const response = await forwarder?.askNode(nodeId, queueTroubleApi, {}, waitMs)
+      if (response != null) byNode.set(nodeId, response)
+    })
+    await Promise.all(asking)
+    return troubleNotes(byNode, ({ groupId, topic }) => this.#maySeeGroup(groupId) && this.#mayDescribe(topic))
   }
 
   #seen(groups: readonly ListedGroup[]): readonly ListedGroup[] {

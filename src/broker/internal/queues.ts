@@ -2,6 +2,7 @@
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
 import type { NodeQueues } from '../queues/node-queues.ts'
+import { noTrouble, queueTroubleApi } from '../queues/trouble.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
 const failed = (error: KafkaErrorName) => ({
@@ -9,8 +10,13 @@ const failed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-export function queueHandlers({ receipts: leader }: NodeQueues): Handler[] {
+export function queueHandlers({ receipts: leader, loaded }: NodeQueues): Handler[] {
   return [
+    handler({
+      api: queueTroubleApi,
+      handle: () => ({ errorCode: kafkaErrors.NONE, ...loaded.trouble() }),
+      failed: (_, error) => ({ errorCode: kafkaErrors[error], ...noTrouble }),
+    }),
     handler({
       api: lockApi,
       handle: async request => packLock(await leader.lock(request)),

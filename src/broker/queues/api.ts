@@ -20,14 +20,22 @@ export interface Queues {
   ): Promise<Outcome<{ readonly results: readonly Outcome<Acknowledged>[] }>>
   /**
    * All partitions of the topic; without one, of every topic that the group has used and the caller may describe. Needs DESCRIBE on
-   * the group.
+   * the group. A `scrape` waits only so long for leaders, and loads no queue at a leader that is short of memory.
    */
-  describe(groupId: string, topic?: string): Promise<Outcome<{ readonly partitions: readonly QueueDescription[] }>>
+  describe(
+    groupId: string,
+    topic?: string,
+    scrape?: Scrape,
+  ): Promise<Outcome<{ readonly partitions: readonly QueueDescription[] }>>
   /**
    * Makes the records that the group's dead letters name unfinished again, with a delivery count of 0. Each letter is retried once.
    * Needs READ on the group, on its dead-letter topic and on the topics that the letters name.
    */
   retry(groupId: string): Promise<Outcome<Retried>>
+}
+
+export interface Scrape {
+  readonly waitMs: number
 }
 
 export type Outcome<T = unknown> = ({ readonly error: 'NONE' } & T) | Failure

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
+import { lettersRemedy } from './trouble.ts'
 
 const dlq = 'dlq.jobs'
 const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }
@@ -67,7 +68,9 @@ test('a letter that cannot be written waits, also over a restart, and each probl
     const { deadLettersWaiting, deadLetterProblem } = await world.counts()
     assert.equal(deadLettersWaiting, 1)
     assert.match(deadLetterProblem ?? '', problem)
-    assert.deepEqual(world.reports.splice(0), [`dead letters of group workers for jobs-0 wait: ${deadLetterProblem}`])
+    assert.deepEqual(world.reports.splice(0), [
+      `dead letters of group workers for jobs-0 wait: ${deadLetterProblem} ${lettersRemedy}.`,
+    ])
   }
   await waitsBecause(/no topic dlq.jobs/)
   await world.createTopic('dlq.closed')

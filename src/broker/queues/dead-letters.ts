@@ -16,6 +16,7 @@ import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Outcome } from './api.ts'
 import type { QueueReader } from './queue-reader.ts'
+import { lettersRemedy } from './trouble.ts'
 
 export interface DeadLetterParts {
   readonly storage: Storage
@@ -98,7 +99,9 @@ export class DeadLetterWriter {
       return String(error.message)
     })
     if (problem !== null && problem !== this.problem && !this.#source.isRetired)
-      report(`dead letters of group ${groupId} for ${this.#topicName}-${partition.index} wait: ${problem}`)
+      report(
+        `dead letters of group ${groupId} for ${this.#topicName}-${partition.index} wait: ${problem} ${lettersRemedy}.`,
+      )
     this.problem = problem
     this.#notBeforeMs = problem === null ? 0 : clock.monotonicMs() + retryMs
     this.#isWriting = false

@@ -5,7 +5,7 @@ import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { type Failure, failure } from './api.ts'
+import { type Failure, failure, type Scrape } from './api.ts'
 import { durableMsMax } from './led-queue.ts'
 import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
 import type { ReceiptLeader } from './receipt-leader.ts'
@@ -52,9 +52,12 @@ export class Leaders {
     return this.#ask(leader, acknowledgeApi, request, durableMsMax + responseMs)
   }
 
-  describe(request: Request<typeof describeApi>) {
+  describe(asked: Omit<Request<typeof describeApi>, 'isScrape'>, scrape?: Scrape) {
+    const request = { ...asked, isScrape: scrape !== undefined }
     const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
-    return leader === null ? this.#parts.local.describe(request) : this.#ask(leader, describeApi, request, responseMs)
+    return leader === null
+      ? this.#parts.local.describe(request)
+      : this.#ask(leader, describeApi, request, scrape?.waitMs ?? responseMs)
   }
 
   retry(request: Request<typeof retryApi>) {

@@ -38,6 +38,13 @@ export interface Locked {
   readonly pieces: readonly Piece[]
 }
 
+/** Counters for metrics, shared by the loaded queues of a group. */
+export class QueueActivity {
+  deliveries = 0
+  badDelayHeaders = 0
+  readonly acknowledgements = { accept: 0, release: 0, reject: 0, renew: 0 }
+}
+
 interface Durability {
   readonly version: number
   readonly untilMs: number
@@ -64,6 +71,7 @@ export class LedQueue implements Changing {
   readonly core: Queue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
+  readonly activity: QueueActivity
   /** All are called when there are records. They lock none. */
   readonly watchers = new Set<() => void>()
   /** Only the first is called when there are records; its take passes that on. */
@@ -86,10 +94,18 @@ export class LedQueue implements Changing {
   #isRetired = false
   #isRefused = false
 
-  constructor(host: QueueHost, groupId: string, topic: Topic, partition: PartitionStore, loaded: LoadedQueue) {
+  constructor(
+    host: QueueHost,
+    groupId: string,
+    topic: Topic,
+    partition: PartitionStore,
+    loaded: LoadedQueue,
+    activity: QueueActivity,
+  ) {
     const { clock, cache, prng } = host
     this.#host = host
     this.groupId = groupId
+    this.activity = activity
     this.partition = partition
     this.leaderEpoch = partition.leaderEpoch
     this.ownerEpoch = loaded.ownerEpoch
@@ -97,7 +113,7 @@ export class LedQueue implements Changing {
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
     this.core = new Queue(loaded.state, coreConfig(this.#config, this.#settings), clock, prng())
-    this.reader = new QueueReader({ core: this.core, partition, cache, clock })
+    this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity })
     this.letters = new DeadLetterWriter(host, this, topic.name)
     this.#unsubscribe = partition.onChange(() => this.wake())
     this.#refresh()
@@ -147,6 +163,8 @@ export class LedQueue implements Changing {
   /** Applies all or none. `durable` then tells when they are stored. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): KafkaErrorName {
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
+    for (const { type, from, to } of outcome === 'ok' ? acknowledgements : [])
+      if (type !== 'gap' && type !== 'giveBack') this.activity.acknowledgements[type] += to - from
     return outcome === 'ok' ? 'NONE' : outcome === 'invalid' ? 'INVALID_REQUEST' : 'INVALID_RECORD_STATE'
   }
 

@@ -2,10 +2,13 @@
  * The queues that this node has in memory. A queue is loaded when a request first needs it, and dropped when this node no longer leads
  * its partition, when the coordinator has reset or deleted it, or when it is idle. One timer serves all of them.
  */
+
+import { bytesText } from '../../base/bytes-text.ts'
 import type { Offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-configs.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
@@ -17,8 +20,9 @@ import type { Random } from '../../io/random.ts'
 import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterParts } from './dead-letters.ts'
-import { LedQueue, type QueueHost, searchMsMax } from './led-queue.ts'
+import { LedQueue, QueueActivity, type QueueHost, searchMsMax } from './led-queue.ts'
 import { Rounds } from './rounds.ts'
+import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 
 export interface LoadedQueuesParts extends DeadLetterParts {
   readonly configs: BrokerConfigs
@@ -34,6 +38,7 @@ export type Beginning = 'earliest' | 'latest' | null
 
 interface Group {
   readonly queues: Map<PartitionStore, LedQueue>
+  readonly activity: QueueActivity
   /** When the owner epochs are next compared with the coordinator's. */
   checkAtMs: number
 }
@@ -44,11 +49,13 @@ const upkeepMs = 1_000
 const checkMs = 5_000
 const idleMs = 300_000
 const idleWhenFullMs = 10_000
+const reportFullMs = 300_000
 const flushMsMax = 2_000
 const never = Number.POSITIVE_INFINITY
 
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'The partition has no leader at the moment; try again.')
 const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queues in use already; try again later.`)
+const noRoom = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memory for queues that are in use.')
 
 export class LoadedQueues {
   readonly #parts: LoadedQueuesParts
@@ -61,6 +68,7 @@ export class LoadedQueues {
   #timer: Timer | null = null
   #timerMs = never
   #upkeepAtMs = 0
+  #reportFullAtMs = 0
   #isStopping = false
   #isClosed = false
 
@@ -94,6 +102,30 @@ export class LoadedQueues {
 
   get isStopping(): boolean {
     return this.#isStopping
+  }
+
+  get memoryBytesMax(): number {
+    return this.#host.memory.bytesMax
+  }
+
+  /** By group. Counters start anew when all queues of a group have been unloaded. */
+  activity(): (readonly [groupId: string, QueueActivity])[] {
+    const all = Array.from(this.#groups, ([groupId, { activity }]) => [groupId, activity] as const)
+    return all.filter(([groupId]) => !groupId.startsWith(retryGroupPrefix))
+  }
+
+  trouble(): QueueTrouble {
+    const stuck = this.#all().filter(({ letters }) => letters.problem !== null)
+    return {
+      isMemoryFull: this.memoryBytes > this.memoryBytesMax,
+      stuckLetters: stuck.reduce((sum, { core }) => sum + core.summary(0).deadLettersPending, 0),
+      stuck: stuck.slice(0, namedMax).map(({ groupId, partition, letters }) => ({
+        groupId,
+        topic: this.#parts.storage.topicById(partition.topicId)?.name ?? '',
+        partition: partition.index,
+        problem: letters.problem ?? '',
+      })),
+    }
   }
 
   configOf(groupId: string): ShareGroupConfig {
@@ -132,6 +164,14 @@ export class LoadedQueues {
     const queue = this.find(groupId, partition)
     queue?.use()
     return queue ?? this.#loadOnce(groupId, partition, beginning)
+  }
+
+  /** As `open`, for metrics. From half of the node's limits on, it neither loads a queue nor keeps an idle one loaded. */
+  observe(groupId: string, id: QueueId): ReturnType<LoadedQueues['open']> {
+    const hasRoom = this.memoryBytes <= this.memoryBytesMax / 2 && this.#count + this.#loading.size < queuesMax / 2
+    if (hasRoom) return this.open(groupId, id, null)
+    const partition = this.led(id)
+    return 'error' in partition ? partition : (this.find(groupId, partition) ?? noRoom)
   }
 
   /** The offset at which a queue without state would begin now. */
@@ -196,8 +236,12 @@ export class LoadedQueues {
     if (loaded === null || topic === undefined || !isLed || loaded.error === 'FENCED_LEADER_EPOCH') return notLeader
     if (loaded.error !== 'NONE')
       return failure(loaded.error, loaded.message ?? `The state of group ${groupId} was not loaded: ${loaded.error}.`)
-    const queue = new LedQueue(this.#host, groupId, topic, partition, loaded)
-    const group = this.#groups.get(groupId) ?? { queues: new Map(), checkAtMs: clock.monotonicMs() + checkMs }
+    const group = this.#groups.get(groupId) ?? {
+      queues: new Map(),
+      activity: new QueueActivity(),
+      checkAtMs: clock.monotonicMs() + checkMs,
+    }
+    const queue = new LedQueue(this.#host, groupId, topic, partition, loaded, group.activity)
     this.#groups.set(groupId, group)
     group.queues.set(partition, queue)
     if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
@@ -292,6 +336,16 @@ export class LoadedQueues {
     const { cache, memory } = this.#host
     this.#upkeepAtMs = nowMs + upkeepMs
     cache.trim()
+    if (memory.bytes > memory.bytesMax && nowMs >= this.#reportFullAtMs) {
+      this.#reportFullAtMs = nowMs + reportFullMs
+      const { groupId, partition, core } = this.#all().reduce((a, b) =>
+        a.core.memoryBytes < b.core.memoryBytes ? b : a,
+      )
+      const largest = `group ${groupId} on ${this.#parts.storage.topicById(partition.topicId)?.name}-${partition.index}`
+      this.#parts.report(
+        `the ${bytesText(memory.bytesMax)} for queues are full on this node: ${memoryFullText}. The largest is ${largest}, with ${bytesText(core.memoryBytes)}.`,
+      )
+    }
     const isFull = memory.bytes > memory.bytesMax || this.#count >= queuesMax
     const unusedSinceMs = nowMs - (isFull ? idleWhenFullMs : idleMs)
     for (const queue of this.#all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()

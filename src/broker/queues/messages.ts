@@ -108,7 +108,7 @@ export const describeApi = peerApi(
   message({
     name: 'DescribeQueuesRequest',
     ...peerTable('describeQueues'),
-    body: { ...queues, partitions: array(struct({ partition: int32, isStored: bool })) },
+    body: { ...queues, isScrape: bool, partitions: array(struct({ partition: int32, isStored: bool })) },
   }),
   message({
     name: 'DescribeQueuesResponse',

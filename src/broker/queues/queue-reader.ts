@@ -33,6 +33,7 @@ export interface QueueReaderParts {
   readonly core: Queue
   readonly partition: PartitionStore
   readonly cache: BatchCache
+  readonly activity: { badDelayHeaders: number }
   readonly clock: Clock
 }
 
@@ -170,7 +171,10 @@ export class QueueReader {
     if (header === undefined) return 0
     const text = header.value?.toString('latin1', 0, 32).trim() ?? ''
     if (/^\d{1,15}$/.test(text)) return Number(text)
-    if (offset >= this.#countedTo) this.badDelayHeaders++
+    if (offset >= this.#countedTo) {
+      this.badDelayHeaders++
+      this.#parts.activity.badDelayHeaders++
+    }
     this.#countedTo = Math.max(this.#countedTo, offset + 1)
     return 0
   }

@@ -8,6 +8,7 @@ import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
+import { type LookUps, RecordTimes } from '../records/record-times.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
 import { LedQueue, type Locked, searchMsMax } from './led-queue.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
@@ -36,12 +37,15 @@ const responseBytesMax = 8 << 20
 const failedAgainMs = 250
 const undecodedPerStep = 50
 const letterAgainMs = 20
+/** Each may read from the disk. Later scrapes look up the rest. */
+const scrapeLookUpsMax = 200
 const ok = { errorCode: kafkaErrors.NONE, message: '' }
 const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 
 export class ReceiptLeader {
   readonly #queues: LoadedQueues
   readonly #clock: Clock
+  readonly #times = new RecordTimes()
 
   constructor(queues: LoadedQueues, clock: Clock) {
     this.#queues = queues
@@ -112,14 +116,24 @@ export class ReceiptLeader {
     return { ...ok, lockMs: lockDurationMs, errorCodes }
   }
 
-  async describe({ groupId, topicId, partitions }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
+  async describe({
+    groupId,
+    topicId,
+    isScrape,
+    partitions,
+  }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
+    const lookUps = { left: isScrape ? scrapeLookUpsMax : partitions.length }
     const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
       const id = { topicId, partition: index }
-      const queue = isStored ? await this.#queues.open(groupId, id, null) : null
-      if (queue instanceof LedQueue) return this.#describe(queue)
+      const queue = !isStored
+        ? null
+        : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
+      if (queue instanceof LedQueue) return this.#describe(queue, lookUps)
       if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
       const partition = this.#queues.led(id)
-      return 'error' in partition ? { ...noCounts, ...coded(partition) } : this.#describeNew(groupId, partition)
+      return 'error' in partition
+        ? { ...noCounts, ...coded(partition) }
+        : this.#describeNew(groupId, partition, lookUps)
     })
     return { ...ok, partitions: await Promise.all(describing) }
   }
@@ -170,6 +184,7 @@ export class ReceiptLeader {
           break
         }
         isAlone = locked.taken.alone
+        queue.activity.deliveries += locked.taken.count
         const bytes = decode(queue, locked, records)
         bytesMax -= bytes
         filled.bytes += bytes
@@ -182,7 +197,7 @@ export class ReceiptLeader {
     return records
   }
 
-  async #describe(queue: LedQueue): Promise<Described> {
+  async #describe(queue: LedQueue, lookUps: LookUps): Promise<Described> {
     await queue.lookAhead()
     queue.tick()
     const endOffset = queue.reader.end
@@ -191,20 +206,20 @@ export class ReceiptLeader {
       ...summary,
       ...ok,
       endOffset,
-      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset),
+      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookUps),
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
     }
   }
 
-  async #describeNew(groupId: string, partition: PartitionStore): Promise<Described> {
+  async #describeNew(groupId: string, partition: PartitionStore, lookUps: LookUps): Promise<Described> {
     const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
     if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
     try {
       const startOffset = await this.#queues.startOf(groupId, partition, 'earliest')
       const endOffset = partition.highWatermark
-      const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null)
+      const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookUps)
       return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs }
     } catch (error) {
       if (canWait(error)) return { ...noCounts, ...coded(unknown) }
@@ -212,9 +227,9 @@ export class ReceiptLeader {
     }
   }
 
-  async #ageOf(partition: PartitionStore, offset: number | null): Promise<number> {
+  async #ageOf(partition: PartitionStore, offset: number | null, lookUps: LookUps): Promise<number> {
     if (offset === null) return 0
-    const timeMs = await partition.timeOf(offset as Offset)
+    const timeMs = await this.#times.of(partition, offset as Offset, partition, lookUps)
     return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
   }
 }

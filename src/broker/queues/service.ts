@@ -17,6 +17,7 @@ import {
   type QueueDescription,
   type Queues,
   type Retried,
+  type Scrape,
   type Taken,
   type TakenRecord,
   type TakeRequest,
@@ -81,8 +82,8 @@ export class QueueService implements Queues {
     return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#parts.failed)
   }
 
-  describe(groupId: string, topic?: string): ReturnType<Queues['describe']> {
-    return this.#describe(groupId, topic).catch(this.#parts.failed)
+  describe(groupId: string, topic?: string, scrape?: Scrape): ReturnType<Queues['describe']> {
+    return this.#describe(groupId, topic, scrape).catch(this.#parts.failed)
   }
 
   retry(groupId: string): Promise<Outcome<Retried>> {
@@ -150,7 +151,7 @@ export class QueueService implements Queues {
     return { error: 'NONE', results } as const
   }
 
-  async #describe(groupId: string, name: string | undefined): ReturnType<Queues['describe']> {
+  async #describe(groupId: string, name: string | undefined, scrape?: Scrape): ReturnType<Queues['describe']> {
     const { storage, store } = this.#parts
     const refusal = this.#refuseGroup(accessRules.describeGroups, groupId)
     if (refusal !== null) return refusal
@@ -164,11 +165,16 @@ export class QueueService implements Queues {
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
     const visible = used.filter(topic => this.#caller.refusal(topicRules.describe, topic.name) === null)
     const topics = named === null ? visible.sort((a, b) => (a.name < b.name ? -1 : 1)) : [named.topic]
-    const described = await Promise.all(topics.map(topic => this.#describeTopic(groupId, topic, stored)))
+    const described = await Promise.all(topics.map(topic => this.#describeTopic(groupId, topic, stored, scrape)))
     return { error: 'NONE', partitions: described.flat() }
   }
 
-  async #describeTopic(groupId: string, topic: Topic, stored: ReadonlySet<string>): Promise<QueueDescription[]> {
+  async #describeTopic(
+    groupId: string,
+    topic: Topic,
+    stored: ReadonlySet<string>,
+    scrape?: Scrape,
+  ): Promise<QueueDescription[]> {
     const asked = topic.partitions.map(({ index }) => ({
       partition: index,
       isStored: stored.has(`${topic.id} ${index}`),
@@ -176,7 +182,7 @@ export class QueueService implements Queues {
     const descriptions: QueueDescription[] = []
     const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
-        const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions })
+        const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
         for (const [i, { partition }] of partitions.entries()) {
           const told = response?.partitions[i] ?? null
           const problem = (failureIn(response) ?? failureIn(told))?.message ?? null

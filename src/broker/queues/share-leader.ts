@@ -101,6 +101,7 @@ export class ShareLeader implements LeaderQueues {
       acquired.push(result)
       if (!isKept) continue
       locks.push([queue, locked])
+      queue.activity.deliveries += locked.taken.count
       recordsMax = locked.taken.alone ? 0 : recordsMax - locked.taken.count
       bytesMax -= result.records.length
     }

@@ -47,6 +47,8 @@ export interface ClusterNote {
     | 'UNEVEN_ASSIGNMENTS'
     | 'STORE_FAILING'
     | 'METADATA_LARGE'
+    | 'DEAD_LETTERS_STUCK'
+    | 'QUEUE_MEMORY_FULL'
   readonly message: string
 }
 

@@ -2,6 +2,7 @@
 import { topicIdText } from '../../base/ids.ts'
 import { type AccessRule, accessRules, type OpenRule } from '../../broker/access/api-permissions.ts'
 import type { GroupView } from '../../broker/gateway/group-view.ts'
+import { type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
@@ -161,10 +162,13 @@ async function listGroups({ see, engine }: Seen, ask: PageAsk) {
   const { isComplete, groups } = await see().allGroups()
   if (!isComplete) throw loading(engine())
   const { items, next } = pageByName(groups, ({ groupId }) => groupId, ask)
-  return { groups: items.map(({ groupId, state, protocolType }) => ({ id: groupId, state, protocolType })), next }
+  return {
+    groups: items.map(({ groupId, type, state, protocolType }) => ({ id: groupId, type, state, protocolType })),
+    next,
+  }
 }
 
-async function describeGroup({ see, engine }: Seen, groupId: string) {
+async function describeGroup({ see, engine, queues }: Seen, groupId: string) {
   const overview = see()
   const { offsetsMax, lookUpsMax } = groupBounds
   const group = await overview.group(groupId, { offsetsMax, lookUps: { left: lookUpsMax } })
@@ -174,13 +178,31 @@ async function describeGroup({ see, engine }: Seen, groupId: string) {
     const ids = groups.slice(0, candidatesMax).map(listed => listed.groupId)
     throw unknown('UNKNOWN_GROUP', 'group', groupId, ids, '/api/v1/groups')
   }
-  return groupView(group)
+  if (group.described.type !== 'share') return groupView(group)
+  const described = await queues().describe(groupId)
+  if (described.error !== 'NONE') throw loading(engine())
+  return { ...groupView(group), ...queuesView(shownQueues(described.partitions)) }
+}
+
+/** A share group has no committed offsets: its lag is the number of unfinished records. */
+function queuesView(queues: readonly ShownQueue[]) {
+  const unfinished = queues.flatMap(one => [one.ready, one.locked, one.delayed, one.blocked, one.deadLettersWaiting])
+  const ages = queues.map(({ oldestAgeMs }) => oldestAgeMs)
+  const isKnown = (all: (number | null)[]): all is number[] => all.length > 0 && !all.includes(null)
+  return {
+    queues,
+    lag: isKnown(unfinished) ? sumOf(unfinished, count => count) : null,
+    lagSeconds: isKnown(ages) ? Math.max(...ages) / 1000 : null,
+  }
 }
 
 function groupView({ described, offsets, leftOut }: GroupView) {
   const known = offsets.flatMap(({ lagSeconds }) => lagSeconds ?? [])
+  const { type = 'classic' } = described
+  const hasAssignments = type !== 'classic' || described.protocolType === 'consumer'
   return {
     id: described.groupId,
+    type,
     state: described.state,
     protocolType: described.protocolType,
     protocol: described.protocol,
@@ -189,7 +211,7 @@ function groupView({ described, offsets, leftOut }: GroupView) {
       instanceId,
       clientId,
       clientHost,
-      assignment: described.protocolType === 'consumer' ? consumerAssignment(assignment) : null,
+      assignment: hasAssignments ? consumerAssignment(assignment) : null,
     })),
     offsets,
     // Who has committed nothing may begin at either end: how far it is behind is not known.
@@ -247,7 +269,10 @@ async function describeNode(subject: Seen) {
 const affectedMax = 100
 
 async function describeCluster({ see, engine, doors }: Seen) {
-  const view = await viewCurrentCluster(engine(), () => see().topics(), affectedMax)
+  const [view, ofQueues] = await Promise.all([
+    viewCurrentCluster(engine(), () => see().topics(), affectedMax),
+    see().queueNotes(),
+  ])
   const { status, controller, nodes, partitions, missingBytes, problems, notes, affected, lost } = view
   const { nodeId: self, clusterId } = engine()
   const balance = engine().node.load.status
@@ -297,7 +322,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
     partitions,
     missingBytes,
     problems,
-    notes,
+    notes: [...notes, ...ofQueues],
     drains: view.drains.map(({ nodeId, isRemovable, ...drain }) => ({
       node: nodeId,
       ...drain,

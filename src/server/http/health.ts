@@ -11,6 +11,8 @@ export interface Reason {
     | 'DISK_FULL'
     | 'ANY_AUDIENCE'
     | 'STORE_FAILING'
+    | 'DEAD_LETTERS_STUCK'
+    | 'QUEUE_MEMORY_FULL'
     | ClusterProblem['code']
   readonly message: string
 }
@@ -35,6 +37,7 @@ export class Health {
   readonly #ofSettings: Reason[] = []
   #cluster: () => readonly ClusterProblem[] = () => []
   #replicas: () => readonly ClusterProblem[] = () => []
+  #queues: () => readonly Reason[] = () => []
   #store: () => StoreHealth | null = () => null
 
   /** Why the node is not ready; nothing when it is. */
@@ -67,6 +70,11 @@ export class Health {
     this.#replicas = reasons
   }
 
+  /** Whom to ask what is wrong with the queues that this node leads. It stays ready. */
+  watchQueues(warnings: () => readonly Reason[]): void {
+    this.#queues = warnings
+  }
+
   /** `store` returns null for a node without an object store. */
   watchStore(store: () => StoreHealth | null): void {
     this.#store = store
@@ -91,6 +99,7 @@ export class Health {
       ...this.#warnings,
       ...problems.filter(({ code }) => code !== 'NO_QUORUM'),
       ...this.#ofSettings,
+      ...this.#queues(),
     ]
     if (warning !== null) warnings.push({ code: 'STORE_FAILING', message: warning })
     const told = warnings.length > 0 ? { warnings } : {}

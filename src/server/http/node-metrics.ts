@@ -1,6 +1,7 @@
 /** Metrics of this node under names of our own: requests, storage, groups, the process. */
 import type { Topic } from '../../engine/api/storage.ts'
-import type { Metric, Sample } from './metric.ts'
+import { labelText, type Metric, type Sample } from './metric.ts'
+import { queueMetrics } from './queue-metrics.ts'
 import { replicaMetrics } from './replica-metrics.ts'
 import type { Snapshot } from './snapshot.ts'
 import { storeMetrics } from './store-metrics.ts'
@@ -267,9 +268,16 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'tidelog_groups',
     type: 'gauge',
-    help: 'Consumer groups.',
+    help: 'Groups of all types.',
     labels: ['state'],
-    tell: ({ groupStates }) => Array.from(groupStates, ([state, value]) => ({ labels: { state }, value })),
+    tell: ({ listed }) => countBy(listed.map(({ state }) => labelText({ state }))),
+  },
+  {
+    name: 'tidelog_groups_by_type',
+    type: 'gauge',
+    help: 'Groups by type: classic, consumer, share or streams.',
+    labels: ['type', 'state'],
+    tell: ({ listed }) => countBy(listed.map(({ type, state }) => labelText({ type, state }))),
   },
   {
     name: 'tidelog_group_lag_seconds',
@@ -289,10 +297,13 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'tidelog_metrics_left_out',
     type: 'gauge',
-    help: 'Partitions, groups and committed offsets whose series are omitted because of that limit.',
+    help: 'Partitions, groups, committed offsets and queues whose series are omitted because of that limit.',
     labels: ['what'],
     tell: ({ leftOut }) => Object.entries(leftOut).map(([what, value]): Sample => ({ labels: { what }, value })),
   },
+
+  // Queues.
+  ...queueMetrics,
 
   // The clock.
   {
@@ -342,6 +353,13 @@ export const nodeMetrics: readonly Metric[] = [
 ]
 
 type Partition = Topic['partitions'][number]
+
+function countBy(labelTexts: readonly string[]): Sample[] {
+  return Array.from(
+    Map.groupBy(labelTexts, labels => labels),
+    ([labels, { length }]) => ({ labels, value: length }),
+  )
+}
 
 function byTopic({ topics }: Snapshot, figureOf: (partition: Partition) => number): Sample[] {
   return topics.map(({ name, partitions }) => ({

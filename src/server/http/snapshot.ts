@@ -2,7 +2,7 @@
  * What one scrape is told, gathered in small steps so that requests have their turns between them.
  *
  * Bound: `tidelog.metrics.series.max` lines belong to single groups and partitions: first the groups, as nobody else tells of
- * them, then the topics, each in order of name (those of ours last). What is beyond is counted, and is part of the totals.
+ * them, then the queues, then the topics, each in order of name (those of ours last). What is beyond is counted, and is part of the totals.
  *
  * Of several nodes each tells of the partitions that it leads and of the groups that it coordinates: sums over all nodes are right.
  */
@@ -10,11 +10,13 @@
 import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { Overview } from '../../broker/gateway/overview.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
+import type { ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { Storage, Topic, Traffic } from '../../engine/api/storage.ts'
 import type { DisklessFigures } from '../../engine/diskless/diskless.ts'
 import { type ClusterView, viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Archive } from '../../engine/tiering/tiering.ts'
 import { labelText } from './metric.ts'
+import { gatherQueues, type QueueSnapshot } from './queue-snapshot.ts'
 import { breathe, type Subject } from './subject.ts'
 
 /** Records whose time is looked up for one scrape, each at most one read from the disk; times are remembered. */
@@ -54,10 +56,17 @@ export interface Snapshot {
   readonly topics: readonly ToldTopic[]
   readonly partitions: readonly Series<Topic['partitions'][number]>[]
   readonly offsets: readonly Series<GroupOffset>[]
-  readonly groupStates: ReadonlyMap<string, number>
+  /** All that this node coordinates; those in `groups` have series of their own. */
+  readonly listed: readonly ListedGroup[]
+  readonly queues: QueueSnapshot
   readonly groups: readonly GroupView[]
   readonly seriesMax: number
-  readonly leftOut: { readonly partitions: number; readonly groups: number; readonly offsets: number }
+  readonly leftOut: {
+    readonly partitions: number
+    readonly groups: number
+    readonly offsets: number
+    readonly queues: number
+  }
 }
 
 export interface Archived {
@@ -81,9 +90,11 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
   const overview = subject.broker().ownOverview()
   const { seriesMax, hasTopic } = overview.shownMetrics
   const { linesLeft, ...groups } = await gatherGroups(overview)
+  const shareGroups = groups.listed.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
+  const queues = await gatherQueues(subject, shareGroups, linesLeft)
   const isToldHere = toldBy(engine)
   const wanted = all.filter(({ name }) => hasTopic(name)).flatMap(topic => toldOf(topic, isToldHere) ?? [])
-  const topics = topicsWithRoom(wanted, linesLeft)
+  const topics = topicsWithRoom(wanted, linesLeft - queues.lines)
   return {
     subject,
     requests: subject.broker().requests,
@@ -106,8 +117,13 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
       offsets.map(of => ({ labels: labelText({ consumergroup, topic: of.topic, partition: of.partition }), of })),
     ),
     ...groups,
+    queues,
     seriesMax,
-    leftOut: { ...groups.leftOut, partitions: countPartitions(wanted) - countPartitions(topics) },
+    leftOut: {
+      ...groups.leftOut,
+      queues: queues.leftOut,
+      partitions: countPartitions(wanted) - countPartitions(topics),
+    },
   }
 }
 
@@ -190,8 +206,6 @@ async function archivedOf(
 async function gatherGroups(overview: Overview) {
   const { seriesMax, hasGroup } = overview.shownMetrics
   const listed = (await overview.groups()).groups
-  const groupStates = new Map<string, number>()
-  for (const { state } of listed) groupStates.set(state, (groupStates.get(state) ?? 0) + 1)
   const groups: GroupView[] = []
   const lookUps = { left: lookUpsMax }
   const leftOut = { groups: 0, offsets: 0 }
@@ -209,5 +223,5 @@ async function gatherGroups(overview: Overview) {
     leftOut.offsets += group.leftOut
     await breathe()
   }
-  return { groupStates, groups, leftOut, linesLeft }
+  return { listed, groups, leftOut, linesLeft }
 }

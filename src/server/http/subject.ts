@@ -3,6 +3,7 @@
 import type { Histogram } from '../../base/histogram.ts'
 import type { Broker } from '../../broker/broker.ts'
 import type { Overview } from '../../broker/gateway/overview.ts'
+import type { Queues } from '../../broker/queues/api.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
@@ -33,10 +34,15 @@ export interface DoorTexts {
 /** The node as one caller may see it. */
 export interface Seen extends Subject {
   readonly see: () => Overview
+  readonly queues: () => Queues
 }
 
 export function seenBy(subject: Subject, { principal, alias, clientHost }: Caller): Seen {
-  return { ...subject, see: () => subject.broker().overview(principal, clientHost, alias) }
+  return {
+    ...subject,
+    see: () => subject.broker().overview(principal, clientHost, alias),
+    queues: () => subject.broker().door(principal, clientHost, alias).queues,
+  }
 }
 
 /** Lets whatever waits for the event loop have its turn. */

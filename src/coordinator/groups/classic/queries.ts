@@ -39,8 +39,8 @@ export function describe(group: Group): DescribedGroup {
 export function view(group: Group): DescribedGroup {
   const { groupId, membership } = group
   if (membership === null) return describe(group)
-  const { state, protocolType } = membership
-  return { error: 'NONE', message: null, groupId, state, protocolType, ...membership.view() }
+  const { type, state, protocolType } = membership
+  return { error: 'NONE', message: null, groupId, type, state, protocolType, ...membership.view() }
 }
 
 /** Before version 6 of DescribeGroups there is no error: the group is Dead. */

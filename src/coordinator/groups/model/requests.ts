@@ -163,6 +163,8 @@ export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance
 export type GroupType = 'classic' | 'consumer' | 'share' | 'streams'
 
 export interface DescribedGroup {
+  /** Left out for a classic group. */
+  readonly type?: GroupType
   readonly error: KafkaErrorName
   readonly message: string | null
   readonly groupId: string

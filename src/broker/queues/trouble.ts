@@ -1,0 +1,59 @@
+/** What is wrong with the queues that a node leads, as notes for health checks. Only that node knows it. */
+import type { NodeId } from '../../base/ids.ts'
+import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { array, type Body, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
+
+/** Stuck queues that one node names. */
+export const namedMax = 100
+
+export const queueTroubleApi = peerApi(
+  'QueueTrouble',
+  message({ name: 'QueueTroubleRequest', ...peerTable('queueTrouble'), body: {} }),
+  message({
+    name: 'QueueTroubleResponse',
+    ...peerTable('queueTrouble'),
+    body: {
+      errorCode: int16,
+      isMemoryFull: bool,
+      /** Dead letters that cannot be written, and the first queues that have such letters. */
+      stuckLetters: int64,
+      stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
+    },
+  }),
+)
+
+export type QueueTrouble = Omit<Body<typeof queueTroubleApi.response>, 'errorCode'>
+type Stuck = QueueTrouble['stuck'][number]
+
+export const noTrouble: QueueTrouble = { isMemoryFull: false, stuckLetters: 0, stuck: [] }
+
+export const lettersRemedy = 'Nothing is lost: the broker writes them once the dead-letter topic accepts them'
+
+export const memoryFullText =
+  'queues deliver no new records there. Let workers finish the delayed and retried records, reset or delete a large queue, or spread the partitions over more nodes'
+
+/** `mayName` tells whether the reader may see a queue's group and topic; the cause can name topics too. */
+export function troubleNotes(
+  byNode: ReadonlyMap<NodeId, QueueTrouble>,
+  mayName: (queue: Stuck) => boolean,
+): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' })[] {
+  const notes: ReturnType<typeof troubleNotes> = []
+  const all = [...byNode.values()]
+  const letters = all.reduce((sum, { stuckLetters }) => sum + stuckLetters, 0)
+  if (letters > 0) {
+    const first = all.flatMap(({ stuck }) => stuck).find(mayName)
+    const cause =
+      first === undefined ? '' : ` Group ${first.groupId} on ${first.topic}-${first.partition}: ${first.problem}`
+    const count = letters === 1 ? '1 dead letter' : `${letters} dead letters`
+    const message = `${count} cannot be written.${cause} ${lettersRemedy}; 'tidelog queue ls' shows each cause`
+    notes.push({ code: 'DEAD_LETTERS_STUCK', message })
+  }
+  const full = [...byNode].flatMap(([nodeId, { isMemoryFull }]) => (isMemoryFull ? nodeId : [])).sort((a, b) => a - b)
+  if (full.length > 0)
+    notes.push({
+      code: 'QUEUE_MEMORY_FULL',
+      message: `the memory for queues is full on ${nodesText(full)}: ${memoryFullText}`,
+    })
+  return notes
+}

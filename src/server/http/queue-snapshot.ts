@@ -1,0 +1,83 @@
+/**
+ * The queues in one scrape. A group's coordinator reports their counts, because only it knows the queues that no worker uses; it asks
+ * the partition leaders. Each leader reports its own deliveries and acknowledgements.
+ */
+import type { Broker } from '../../broker/broker.ts'
+import type { QueueCounts } from '../../broker/queues/api.ts'
+import type { QueueActivity } from '../../broker/queues/led-queue.ts'
+import { peerConnection } from '../../broker/request/context.ts'
+import { within } from '../../engine/api/deadline.ts'
+import { labelText } from './metric.ts'
+import { breathe, type Subject } from './subject.ts'
+
+/** The lines of a partition's counts, of a group at its coordinator, and of its activity at a leader. */
+export const queueLines = { partition: 8, group: 1, activity: 6 }
+
+/** A leader that does not respond must not cost the whole scrape. */
+export const countMsMax = 3_000
+const groupsAtOnce = 64
+
+export interface QueueSnapshot {
+  readonly partitions: readonly { readonly labels: string; readonly of: QueueCounts }[]
+  /** By group: its partitions without counts. */
+  readonly unknown: ReadonlyMap<string, number>
+  readonly activity: readonly (readonly [groupId: string, QueueActivity])[]
+  /** Groups whose series did not fit. */
+  readonly leftOut: number
+  readonly lines: number
+}
+
+/** `groupIds`: the share groups that this node coordinates, in order. */
+export async function gatherQueues(
+  subject: Subject,
+  groupIds: readonly string[],
+  linesMax: number,
+): Promise<QueueSnapshot> {
+  const broker = subject.broker()
+  const { hasGroup } = broker.ownOverview().shownMetrics
+  const unknown = new Map<string, number>()
+  const leftOut = new Set<string>()
+  let lines = 0
+  const fits = (groupId: string, more: number) => {
+    if (lines + more > linesMax) leftOut.add(groupId)
+    else lines += more
+    return !leftOut.has(groupId)
+  }
+  for (const groupId of groupIds.filter(hasGroup)) {
+    const { error, queues } = await broker.queueStore.local.summaries(groupId)
+    if (error !== 'NONE') continue
+    const topics = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(
+      id => subject.engine().topicById(id) ?? [],
+    )
+    const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+    if (fits(groupId, queueLines.group + count * queueLines.partition)) unknown.set(groupId, count)
+    await breathe()
+  }
+  const activity = broker.queues.loaded
+    .activity()
+    .filter(([groupId]) => hasGroup(groupId) && !leftOut.has(groupId) && fits(groupId, queueLines.activity))
+  const partitions = unknown.size === 0 ? [] : await count(subject, broker, unknown)
+  return { partitions, unknown, activity, leftOut: leftOut.size, lines }
+}
+
+/** Lowers `unknown` by the partitions that are counted in time. */
+async function count({ clock }: Subject, broker: Broker, unknown: Map<string, number>) {
+  const { queues } = broker.ownDoor(peerConnection.principal)
+  const partitions: QueueSnapshot['partitions'][number][] = []
+  const waiting = [...unknown.keys()].values()
+  let isOver = false
+  const work = async () => {
+    for (const group of waiting) {
+      const described = await queues.describe(group, undefined, { waitMs: countMsMax / 2 })
+      if (isOver) return
+      if (described.error !== 'NONE') continue
+      unknown.set(group, described.partitions.filter(({ counts }) => counts === null).length)
+      for (const { topic, partition, counts } of described.partitions)
+        if (counts !== null) partitions.push({ labels: labelText({ group, topic, partition }), of: counts })
+      await breathe()
+    }
+  }
+  await within(clock, countMsMax, Promise.all(Array.from({ length: groupsAtOnce }, work)))
+  isOver = true
+  return partitions
+}
