@@ -432,6 +432,17 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     return errorIn(await testBroker().ask(apis.listTransactions, 2, request))
   },
 
+  // Queues
+
+  BROKER_NOT_AVAILABLE: async () => {
+    const { broker, storage } = testBroker()
+    storage.add('t')
+    const { queues } = broker.door('User:me')
+    await broker.close()
+    const taken = await queues.take({ groupId, topic: 't' })
+    return 'error' in taken ? taken.error : 'NONE'
+  },
+
   // Quotas
 
   THROTTLING_QUOTA_EXCEEDED: async () => {
@@ -518,6 +529,24 @@ for (const [error, provoke] of Object.entries(provocations)) {
   })
 }
 
+/** These need a group with a history. The tests of their handlers, in `handlers/`, provoke them. */
+const provokedElsewhere: Readonly<Record<string, readonly KafkaErrorName[]>> = {
+  'consumer-group-heartbeat': [
+    'FENCED_MEMBER_EPOCH',
+    'STALE_MEMBER_EPOCH',
+    'UNRELEASED_INSTANCE_ID',
+    'UNSUPPORTED_ASSIGNOR',
+  ],
+  'streams-group-heartbeat': ['STREAMS_INVALID_TOPOLOGY'],
+  'share-groups': ['FENCED_STATE_EPOCH'],
+  'share-fetch': [
+    'INVALID_RECORD_STATE',
+    'INVALID_SHARE_SESSION_EPOCH',
+    'SHARE_SESSION_LIMIT_REACHED',
+    'SHARE_SESSION_NOT_FOUND',
+  ],
+}
+
 test('there is no other error in the sources', () => {
   const known = new Set(Object.keys(kafkaErrors))
   const root = new URL('..', import.meta.url).pathname
@@ -531,6 +560,10 @@ test('there is no other error in the sources', () => {
     [...readFileSync(`${root}${file}`, 'utf8').matchAll(/'([A-Z][A-Z_]+)'/g)].map(match => match[1] as string),
   )
   const used = new Set(named.filter(name => known.has(name) && name !== 'NONE'))
+  for (const [handler, errors] of Object.entries(provokedElsewhere)) {
+    const tests = readFileSync(`${root}broker/handlers/${handler}.test.ts`, 'utf8')
+    for (const error of errors) if (tests.includes(error)) used.delete(error)
+  }
   assert.deepEqual(
     [...used].filter(name => !(name in provocations)).sort(),
     [],

@@ -199,7 +199,8 @@ test('REGISTER makes topics whose writers take turns, unless the broker says oth
   ] as const) {
     const all = new TestCluster(nodes, given)
     const made = await passing(all, all.node(1).broker.door('User:me').registerTopic('logs'))
-    assert.deepEqual(made.error === 'NONE' && Object.fromEntries(made.topic.configs), expected)
+    const withDelays = { ...expected, 'tidelog.share.delay.enable': 'true' }
+    assert.deepEqual(made.error === 'NONE' && Object.fromEntries(made.topic.configs), withDelays)
   }
 })
 
