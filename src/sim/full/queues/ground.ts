@@ -43,6 +43,10 @@ export class QueueGround {
   /** Producers and the operator stop, and workers accept every job. */
   isDraining = false
   isOver = false
+  /** Workers take nothing, so that a backlog grows. */
+  isResting = false
+  /** A node in trouble, which gets more than its share of the requests. */
+  favorite: number | null = null
 
   constructor(run: NodesRun, plan: QueuePlan) {
     this.run = run
@@ -66,7 +70,8 @@ export class QueueGround {
 
   /** Null if the node did not respond. */
   atAnyNode<T>(what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T | null> {
-    return orNull(this.client.visit(this.client.anyNode(), what, request))
+    const node = this.favorite !== null && this.run.prng.chance(0.5) ? this.favorite : this.client.anyNode()
+    return orNull(this.client.visit(node, what, request))
   }
 
   /** As HTTP and the text protocol do. */

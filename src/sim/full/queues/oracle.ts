@@ -36,7 +36,7 @@ export interface End {
   readonly sentMs: number
   /** The least wait that a release asks for. */
   readonly delayMs: number
-  isConfirmed: boolean
+  confirmedMs: number | null
 }
 
 export interface Letter {
@@ -98,6 +98,9 @@ export class QueueOracle {
     for (const [former, later] of pairsOf(this.deliveries, nameOf)) {
       if (isHeld(former, later)) yield violation('two locks on a record', former, later)
       if (!this.#mayBeRevived(diedMs(later), former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
+      const acceptedMs = later.end?.type === 'accept' ? later.end.confirmedMs : null
+      if (acceptedMs !== null && acceptedMs < former.askedMs && !this.#mayBeRevived(diedMs(later), later.askedMs, former.lockedMs))
+        yield violation('a former owner delivers an accepted job', later, former)
     }
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
   }
@@ -145,7 +148,7 @@ export class QueueOracle {
 
 function* checkRepeat(former: Delivery, later: Delivery): Generator<Violation> {
   const { end } = former
-  if (end?.isConfirmed !== true) return
+  if (end?.confirmedMs == null) return
   if (end.type !== 'release') yield violation('finished job came again', former, later)
   else if (later.lockedMs + roundingMs < end.sentMs + end.delayMs) yield violation('retry too early', former, later)
   else if (later.count <= former.count) yield violation('failed delivery forgotten', former, later)

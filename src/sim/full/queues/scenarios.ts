@@ -110,7 +110,7 @@ export const queueScenarios: readonly NodesScenario[] = [
     run: async run => {
       const members = new Members(run)
       await members.begin()
-      await disturb(run, [anyFault, () => hit(run, offsetsTopicName), () => move(run, offsetsTopicName)], 5)
+      await disturb(run, [anyFault, hitCoordinator, () => move(run, offsetsTopicName)], 5)
       heal(run)
       await members.finish()
     },
@@ -150,20 +150,30 @@ function partitionOf(run: NodesRun, topic: string) {
   return engine === undefined || partitions === undefined ? null : { engine, partition: run.prng.pick(partitions) }
 }
 
-/** A queue's leader or its coordinator fails just as a worker acknowledges. */
-async function hitLeader(run: NodesRun, { oracle }: QueueGround): Promise<void> {
-  const known = oracle.deliveries.length
-  await run.until(() => (oracle.deliveries[known]?.end ?? null) !== null, 1000)
-  await run.pass(3 * run.prng.float())
-  await hit(run, run.prng.pick([jobsTopic, jobsTopic, offsetsTopicName]))
+/** A queue's leader or its coordinator fails while the workers are busy with a backlog. */
+async function hitLeader(run: NodesRun, ground: QueueGround): Promise<void> {
+  const { deliveries } = ground.oracle
+  ground.isResting = true
+  await run.pass(1500)
+  ground.isResting = false
+  const known = deliveries.length
+  await run.until(() => deliveries.length > known, 1000)
+  await run.pass(30 * run.prng.float())
+  const topic = run.prng.pick([jobsTopic, jobsTopic, jobsTopic, offsetsTopicName])
+  ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
+  await hit(run, ground.favorite)
+  ground.favorite = null
 }
 
-async function hit(run: NodesRun, topic: string): Promise<void> {
+function hitCoordinator(run: NodesRun): Promise<void> {
+  return hit(run, partitionOf(run, offsetsTopicName)?.partition.leader ?? null)
+}
+
+async function hit(run: NodesRun, nodeId: number | null): Promise<void> {
   const { prng } = run
-  const nodeId = partitionOf(run, topic)?.partition.leader ?? -1
-  if (!run.machines.has(nodeId)) return
-  const ms = prng.pick([300, 3000]) * (0.5 + prng.float() / 2)
-  const how = prng.pick(['power', 'cut', 'hang'] as const)
+  if (nodeId === null || !run.machines.has(nodeId)) return
+  const ms = prng.pick([300, 3500, 3500]) * (0.5 + prng.float() / 2)
+  const how = prng.pick(['power', 'cut', 'cut', 'hang'] as const)
   const others = run.nodeIds.filter(other => other !== nodeId)
   if (how === 'power') run.losePower(nodeId)
   else if (how === 'cut') run.part([nodeId])
@@ -203,7 +213,7 @@ async function loseTail(run: NodesRun, ground: QueueGround): Promise<void> {
   if (partition === undefined || machine === undefined) return
   const [known, firstSerial] = [deliveries.length, jobs.length]
   const isNewAndAccepted = ({ job, partition: index, end }: Delivery) =>
-    job.serial >= firstSerial && index === partition.index && end?.isConfirmed === true
+    job.serial >= firstSerial && index === partition.index && end?.confirmedMs != null
   machine.slowness = 200
   await run.poll(() => deliveries.slice(known).some(isNewAndAccepted), 5, 3000)
   const end = machine.life?.engine?.topicByName(jobsTopic)?.partitions[partition.index]?.highWatermark ?? 0

@@ -20,6 +20,7 @@ type Lock = Omit<Delivery, 'heldUntilMs' | 'end'>
 
 export async function work(ground: QueueGround, prng: Prng): Promise<void> {
   while (!ground.isOver) {
+    while (ground.isResting) await ground.run.sleep(againMs / 5)
     const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
     // Noted at the node, so that deliveries count whose response is lost.
     const taken = await ground.throughDoor('take', async ({ queues }) => {
@@ -61,14 +62,14 @@ async function handle(ground: QueueGround, prng: Prng, receipt: string, delivery
   const type = drawEnd(ground, prng, delivery)
   const delayMs = type === 'release' && prng.chance(0.3) ? prng.between(0, 800) : undefined
   const end = letGo(ground, delivery, type, delayMs)
-  end.isConfirmed = await send(type, delayMs)
+  if (await send(type, delayMs)) end.confirmedMs = ground.nowMs
 }
 
 /** Each session is with one leader, for one partition. It ends with a final request, or its consumer dies. */
 export async function consumeShare(ground: QueueGround, prng: Prng, name: string): Promise<void> {
   for (let number = 0; !ground.isOver; number++) {
     const partition = prng.between(0, ground.plan.partitions)
-    await orNull(shareSession(ground, prng, `${name}-${number}`, partition))
+    if (!ground.isResting) await orNull(shareSession(ground, prng, `${name}-${number}`, partition))
     await ground.run.sleep(againMs)
   }
 }
@@ -87,7 +88,7 @@ async function shareSession(ground: QueueGround, prng: Prng, memberId: string, p
   const owner = () => life?.broker?.queues.loaded.find(groupId, store)?.ownerEpoch ?? null
   let epoch = 0
   const session = () => ({ groupId, memberId, shareSessionEpoch: epoch++ })
-  for (let left = prng.between(1, 5); left > 0 && !ground.isOver; left--) {
+  for (let left = prng.between(1, 5); left > 0 && !ground.isOver && !ground.isResting; left--) {
     const [askedMs, ownerBefore] = [ground.nowMs, owner()]
     const limits = { maxWaitMs: waitMs, minBytes: 1, maxRecords: 3, batchSize: 3, shareAcquireMode: prng.between(0, 2) }
     const request = { ...session(), ...limits, topics: topics([]), forgottenTopicsData: [] }
@@ -126,7 +127,7 @@ async function shareSession(ground: QueueGround, prng: Prng, memberId: string, p
     }))
     const told = await client.call(node, apis.shareAcknowledge, 2, { ...session(), topics: topics(batches) })
     if (told.errorCode !== 0 || told.responses[0]?.partitions[0]?.errorCode !== 0) return
-    for (const end of ends) end.isConfirmed = true
+    for (const end of ends) end.confirmedMs = ground.nowMs
     ground.count('acknowledged by share consumers', ends.length)
   }
   await client.call(node, apis.shareAcknowledge, 2, { groupId, memberId, shareSessionEpoch: -1, topics: [] })
@@ -153,7 +154,7 @@ function deliver(ground: QueueGround, lock: Lock): Delivery {
 
 function letGo(ground: QueueGround, delivery: Delivery, type: End['type'], delayMs = ground.plan.backoffMs): End {
   delivery.heldUntilMs = Math.min(delivery.heldUntilMs, ground.nowMs)
-  delivery.end = { type, sentMs: ground.nowMs, delayMs, isConfirmed: false }
+  delivery.end = { type, sentMs: ground.nowMs, delayMs, confirmedMs: null }
   return delivery.end
 }
 
