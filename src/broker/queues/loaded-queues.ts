@@ -218,6 +218,8 @@ export class LoadedQueues {
     const { store, storage, clock } = this.#parts
     const { topicId, index, leaderEpoch } = partition
     const load = (start: Offset | null) => store.load(groupId, { topicId, partition: index, leaderEpoch, start })
+    // A take writes nothing, so nothing else keeps a former leader from delivering what this node's workers have accepted.
+    if (partition.mayHaveRival === true) return notLeader
     // The group's configs may just have been set through another node, and they decide where a new queue begins.
     if (!(await storage.catchUp())) return notLeader
     // A search by time may need the object store, so it is made only for a queue that is new.

@@ -296,6 +296,8 @@ export interface PartitionStore {
   readonly isReady: boolean
   /** No other node can have taken it over, even if this node has no lease: it is standalone, or leads with the only replica. */
   readonly isIrreplaceable: boolean
+  /** A former leader that lost its connection may still hold its lease, and act as the leader. Left out where there are no leases. */
+  readonly mayHaveRival?: boolean
   /** Its newest segment is diskless. */
   readonly isStored?: boolean
   /** Counts bytes that a client of that zone has produced, for the balancer. */

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
-import { type EpochLog, endOfEpoch, epochOf } from './leader-epochs.ts'
+import type { SealReason } from '../../chain/segment.ts'
+import { type EpochLog, endOfEpoch, epochOf, hasRecentTakeover } from './leader-epochs.ts'
 
 /** Segments by epoch and base; the last one is open. */
 function log(segments: readonly (readonly [epoch: number, base: number])[], start: number, next: number): EpochLog {
@@ -55,4 +56,24 @@ test('an offset has the epoch of its segment, the log end that of what comes nex
     [0, 0, 2, 2, 3, 3, 3, -1, -1],
   )
   assert.equal(epochOf({ ...chain, logStartOffset: 22 as Offset }, 21 as Offset), -1)
+})
+
+test('a takeover counts until a lease has passed, also behind a later handover; a handover alone never does', () => {
+  const isRecent = (...rows: (readonly [leader: number, write: number, createdAtMs: number, SealReason])[]) => {
+    const segments = rows.map(([leaderEpoch, writeEpoch, createdAtMs, sealReason]) => ({
+      leaderEpoch: leaderEpoch as LeaderEpoch,
+      ...{ writeEpoch, createdAtMs, sealReason },
+    }))
+    return hasRecentTakeover(segments, 10_000, 1_000)
+  }
+  assert.equal(isRecent([0, 1, 9_900, 'none']), false)
+  assert.equal(isRecent([0, 1, 0, 'rotation'], [1, 2, 9_900, 'none']), false)
+  assert.equal(isRecent([0, 1, 0, 'recovery'], [1, 2, 9_900, 'none']), true)
+  assert.equal(isRecent([0, 1, 0, 'recovery'], [1, 3, 9_000, 'none']), false)
+  assert.equal(isRecent([0, 1, 0, 'recovery'], [1, 3, 9_500, 'rotation'], [2, 4, 9_900, 'none']), true)
+  // The segment that was recovered was empty.
+  assert.equal(isRecent([0, 1, 0, 'size'], [1, 4, 9_900, 'none']), true)
+  assert.equal(isRecent([1, 3, 9_900, 'none']), true)
+  // A wrong clock does not stop a queue for an hour.
+  assert.equal(isRecent([1, 3, 3_600_000, 'none']), false)
 })

@@ -3,6 +3,7 @@
  * that takes over begins with a segment of its own. What retention or a client has deleted is forgotten with its segments.
  */
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
+import type { Segment } from '../../chain/segment.ts'
 import type { EpochEnd } from '../api/storage.ts'
 
 interface Stretch {
@@ -36,6 +37,24 @@ export function endOfEpoch(log: EpochLog, epoch: number): EpochEnd {
 export function epochOf(log: EpochLog, offset: Offset): LeaderEpoch | -1 {
   if (offset < log.logStartOffset || offset > log.nextOffset) return -1
   return leftOf(log).findLast(({ base }) => base <= offset)?.leaderEpoch ?? -1
+}
+
+/**
+ * Whether a leader may have been replaced without its knowledge within `windowMs` before now. One that hands over seals its segment and
+ * opens the next in one step. An empty segment leaves only a gap in the write epochs, so its end counts as a takeover.
+ */
+export function hasRecentTakeover(
+  chain: readonly Pick<Segment, 'leaderEpoch' | 'writeEpoch' | 'sealReason' | 'createdAtMs'>[],
+  nowMs: number,
+  windowMs: number,
+): boolean {
+  for (let at = chain.length - 1; at >= 0; at--) {
+    const [previous, segment] = [chain[at - 1], chain[at]!]
+    if (Math.abs(nowMs - segment.createdAtMs) >= windowMs) break
+    if (segment.leaderEpoch === (previous?.leaderEpoch ?? 0)) continue
+    if (previous?.writeEpoch !== segment.writeEpoch - 1 || previous.sealReason.endsWith('recovery')) return true
+  }
+  return false
 }
 
 /** Deleted segments stay for a while, for the readers that still have them. */

@@ -7,6 +7,7 @@ import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { isIrreplaceable } from '../../chain/queries.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { moveOf, replicasOf } from '../../cluster/assignment.ts'
+import { grantedMs } from '../../cluster/control/liveness.ts'
 import { type Redundancy, wholeHistory } from '../../cluster/redundancy.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
@@ -29,7 +30,7 @@ import type {
 } from '../api/storage.ts'
 import { PartitionAppends } from './appends.ts'
 import { activeProducersOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
-import { endOfEpoch, epochOf } from './leader-epochs.ts'
+import { endOfEpoch, epochOf, hasRecentTakeover } from './leader-epochs.ts'
 import { PartitionLookUps } from './lookups.ts'
 import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
@@ -140,6 +141,12 @@ export class Partition implements PartitionStore {
   get isIrreplaceable(): boolean {
     const { isAlone, chain } = this.#state.node
     return isAlone || (chain !== null && isIrreplaceable(chain, this.#state.id))
+  }
+
+  get mayHaveRival(): boolean {
+    const { record, node, parts } = this.#state
+    const leaseMs = grantedMs(node.settings.liveness)
+    return !this.isIrreplaceable && hasRecentTakeover(record?.chain ?? [], parts.clock.nowMs(), leaseMs)
   }
 
   get isReadReplica(): boolean {

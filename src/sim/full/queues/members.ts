@@ -98,7 +98,7 @@ export class Members implements Feature {
         await this.#ask(apis.consumerGroupHeartbeat, 1, { groupId, memberId: member.memberId, memberEpoch: -1 })
         return this.#count('members that leave')
       }
-      if (happens(0.01)) await cluster.sleep(1.5 * sessionMs * prng.float())
+      if (happens(0.015)) await cluster.sleep(sessionMs * (0.5 + prng.float()))
       await this.#commit(member)
       if (kept !== null && !happens(0.5)) {
         member.owned = kept

@@ -100,4 +100,10 @@ export const queueMutants = [
     ['stuck group'],
     ['src/coordinator/groups/heartbeat/holders.ts', 'else byIndex?.delete(index)', ''],
   ),
+  planted(
+    "a new leader does not wait for its predecessor's lease",
+    'queues-faults',
+    ['former owner delivers an accepted job'],
+    ['src/broker/queues/loaded-queues.ts', 'if (partition.mayHaveRival === true) return notLeader', ''],
+  ),
 ]

@@ -76,7 +76,7 @@ export async function refuseLetters(ground: QueueGround, prng: Prng): Promise<vo
       return (await engine.configureTopic(topic.id, topic.version, configs)) === 'NONE'
     })
   await limit(70)
-  await ground.run.sleep(2000 * prng.float())
+  await ground.run.sleep(1000 + 2000 * prng.float())
   await limit(1 << 20)
   ground.count('refusals of dead letters')
 }

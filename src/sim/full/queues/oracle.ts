@@ -99,8 +99,9 @@ export class QueueOracle {
       if (isHeld(former, later)) yield violation('two locks on a record', former, later)
       if (!this.#mayBeRevived(diedMs(later), former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
       const acceptedMs = later.end?.type === 'accept' ? later.end.confirmedMs : null
-      if (acceptedMs !== null && acceptedMs < former.askedMs && !this.#mayBeRevived(diedMs(later), later.askedMs, former.lockedMs))
-        yield violation('a former owner delivers an accepted job', later, former)
+      if (acceptedMs === null || acceptedMs >= former.askedMs) continue
+      if (!this.#mayBeRevived(diedMs(later), later.askedMs, former.lockedMs))
+        yield violation('former owner delivers an accepted job', later, former)
     }
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
   }
