@@ -1,3 +1,4 @@
+/** Tells which offsets of a former leader are still its records. */
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore } from './storage.ts'
 

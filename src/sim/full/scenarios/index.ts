@@ -1,7 +1,6 @@
 /** Whole nodes under faults, each kind alone and all together. */
 
 import { anyFault, crash, part, slow, stop } from '../faults.ts'
-import { queueScenarios } from '../queues/scenarios.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
 import { disklessScenarios } from './diskless.ts'
@@ -9,6 +8,7 @@ import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
 import { lossScenarios } from './losses.ts'
 import { operatorScenarios } from './operators.ts'
+import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'

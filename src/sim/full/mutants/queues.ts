@@ -24,7 +24,7 @@ export const queueMutants = [
     'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',
     'return [encodeHead({ ...this.state, unfinished: { pages: [] } })]',
   ]),
-  planted('a dead job is finished before its letter is appended', 'queues-operator', vanished, [
+  planted('a dead job is finished before its letter is appended', 'queues-dead-letters', vanished, [
     'src/broker/queues/dead-letters.ts',
     'const outcome = await this.#parts.append(',
     'core.deadLettersWritten(offsets)\nconst outcome = await this.#parts.append(',
@@ -65,7 +65,7 @@ export const queueMutants = [
   ),
   planted(
     'a new owner forgets pending dead letters',
-    'queues-operator',
+    'queues-dead-letters',
     ['stuck queue'],
     [core, 'for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)', ''],
   ),
@@ -90,8 +90,8 @@ export const queueMutants = [
     ['commit of a former owner'],
     [
       'src/coordinator/groups/heartbeat/admission.ts',
-      "if (current === undefined) return 'UNKNOWN_MEMBER_ID'\n  if (asked.predatesMemberEpochs)",
-      "if (current === undefined) return 'NONE'\n  if (asked.predatesMemberEpochs)",
+      "? 'FENCED_INSTANCE_ID' : 'UNKNOWN_MEMBER_ID'",
+      "? 'FENCED_INSTANCE_ID' : 'NONE'",
     ],
   ),
   planted(

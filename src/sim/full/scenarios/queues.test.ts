@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runNodes } from '../run.ts'
-import { queueScenarios } from './scenarios.ts'
+import { queueScenarios } from './queues.ts'
 
 test("a queue keeps its promises under faults and an operator's actions", async () => {
   const scenario = queueScenarios.find(({ name }) => name === 'queues-operator')!

@@ -6,14 +6,9 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
-import { restoreFromBackups } from '../restore.ts'
-import type { NodesRun, NodesScenario } from '../run.ts'
-import { storedTuning } from '../scenarios/diskless.ts'
-import { retire } from '../scenarios/leaving.ts'
-import { drawTopicConfigs } from '../topics.ts'
-import { drawQueuePlan, jobsTopic, type QueueGround, type QueuePlan } from './ground.ts'
-import { Jobs } from './jobs.ts'
-import { Members, memberConfigs } from './members.ts'
+import { drawQueuePlan, jobsTopic, type QueueGround, type QueuePlan } from '../queues/ground.ts'
+import { Jobs } from '../queues/jobs.ts'
+import { Members, memberConfigs } from '../queues/members.ts'
 import {
   type Action,
   beginRevival,
@@ -23,8 +18,13 @@ import {
   replaceTopic,
   resetPartition,
   retryLetters,
-} from './operator.ts'
-import type { Delivery } from './oracle.ts'
+} from '../queues/operator.ts'
+import type { Delivery } from '../queues/oracle.ts'
+import { restoreFromBackups } from '../restore.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { drawTopicConfigs } from '../topics.ts'
+import { storedTuning } from './diskless.ts'
+import { retire } from './leaving.ts'
 
 type Fault = (run: NodesRun, ground: QueueGround) => Promise<void>
 
@@ -59,6 +59,16 @@ export const queueScenarios: readonly NodesScenario[] = [
         const nodeId = run.prng.pick(run.nodeIds)
         return run.nodeIds.length > 3 ? retire(run, nodeId) : replaceDisks(run, [nodeId])
       },
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-dead-letters',
+    title: 'many jobs die while their dead-letter topic refuses letters, leaders fail, and an operator retries',
+    run: tell({
+      faults: [anyFault, hitLeader, moveLeader],
+      actions: [refuseLetters, refuseLetters, retryLetters],
+      plan: () => ({ deliveryLimit: 1 }),
     }),
   },
   {
