@@ -19,13 +19,6 @@ export interface Expected {
 
 export const expected: readonly Expected[] = [
   {
-    client: 'confluent-kafka',
-    version: '2.16.2',
-    scenario: 'exactly once',
-    matches: /the output of all records did not happen/,
-    why: "(also with Apache Kafka: after the group's coordinator was unavailable, send_offsets_to_transaction never returns, regardless of its timeout)",
-  },
-  {
     client: '@platformatic/kafka',
     version: '2.12.1',
     scenario: 'KIP-848 EOS',

@@ -46,12 +46,15 @@ const assigners: { readonly [A in Assignor]: GroupPartitionsAssigner } = {
   'cooperative-sticky': cooperativeStickyAssigner,
 }
 
-function groupOptionsOf(fields: Fields<'join'>): GroupOptions | ConsumerGroupOptions {
+function groupOptionsOf(
+  fields: Fields<'join'>,
+): GroupOptions | (ConsumerGroupOptions & Pick<BaseOptions, 'metadataMaxAge'>) {
   if (fields.protocol === 'consumer') {
     if (fields.pattern != null) throw new CannotDo('@platformatic/kafka cannot subscribe to a pattern')
     if (fields.instanceId != null)
       throw new CannotDo('@platformatic/kafka always leaves with epoch -1, which ends a static membership')
-    return { groupProtocol: 'consumer', groupRemoteAssignor: fields.assignor }
+    // A stream never reads a new partition that is assigned while the cached metadata lacks it.
+    return { groupProtocol: 'consumer', groupRemoteAssignor: fields.assignor, metadataMaxAge: 0 }
   }
   const { sessionTimeoutMs, assignor } = fields
   return {

@@ -39,6 +39,7 @@ from agent import (
     Security,
     ignoring_failure,
     serve,
+    within,
 )
 from confluent_share import ShareSession
 from errors import Failure, name_of
@@ -319,7 +320,9 @@ class Confluent(Client):
                 for message in messages:
                     producer.produce(to, value=message.value() + b"'", partition=message.partition())
                 positions = consumer.position(consumer.assignment())
-                producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata(), TRANSACTION_MS / 1000)
+                # The call ignores its timeout once the group's coordinator was unavailable (librdkafka issue 5456).
+                send = partial(producer.send_offsets_to_transaction, positions, consumer.consumer_group_metadata())
+                within(TRANSACTION_MS / 1000 + 1, partial(send, TRANSACTION_MS / 1000))
                 producer.commit_transaction(TRANSACTION_MS / 1000)
                 transformed += len(messages)
         except KafkaException:

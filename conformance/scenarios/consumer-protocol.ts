@@ -20,7 +20,6 @@ export const consumerProtocol: Scenario = {
   about:
     'with `group.protocol=consumer` and the assignor `uniform`, two members join, commit and leave one by one. Every record is consumed, and the group is of type consumer',
   needs: 'consumer',
-  isOnlyByName: true,
   limitMs: 120_000,
   async run(stage) {
     const { feed, crowd, consumed } = await open(stage)
