@@ -3,7 +3,8 @@ import { Prng } from '../../../base/prng.ts'
 import { migrationWalk, walk } from './testing/walk.ts'
 
 describe('a consumer group at random', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  // The last two find a partition that is free before its release is durable.
+  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 28, 73]) {
     it(`gives no partition two owners and converges, seed ${seed}`, () => walk(new Prng(seed), 250))
   }
 })
