@@ -10,7 +10,7 @@ import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
+import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
 import type { GroupRecord } from '../groups/model/group-record.ts'
 import { decodeGroupRecord, encodeGroupRecord } from '../groups/model/offsets-format.ts'
@@ -200,6 +200,27 @@ describe('writing', () => {
     assert.deepEqual(outcomes, ['MESSAGE_TOO_LARGE', 'NONE', 'NONE'])
     assert.ok(store.batches.length > 2)
     assert.ok(store.batches.every(({ bytes }) => bytes.length <= 1000))
+  })
+
+  test('of several batches leaves a prefix when one is refused, and lies before the marker behind it', async () => {
+    const { store, write, stage, mark, outcomes } = scene({ batchBytesMax: 1000 })
+    const records = Array.from({ length: 40 }, (_, i) => committed('g', i, 1))
+    const appendAll = store.append.bind(store)
+    let appends = 0
+    store.append = async (batch, acks) =>
+      ++appends === 2 ? { error: 'NOT_ENOUGH_REPLICAS', message: '' } : appendAll(batch, acks)
+    write(...records)
+    await settle()
+    assert.equal(store.batches.length, 1)
+    stage(7, ...records)
+    mark(7, true)
+    await settle()
+    assert.deepEqual(outcomes, ['NOT_ENOUGH_REPLICAS', 'NONE', 'NONE'])
+    assert.ok(store.batches.length > 4)
+    assert.equal(
+      store.batches.findIndex(({ header }) => header.attributes & controlBit),
+      store.batches.length - 1,
+    )
   })
 
   test('of what is too long for its field is refused', async () => {

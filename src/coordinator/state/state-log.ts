@@ -363,6 +363,7 @@ export class StateLog<R> {
   async #appendRound(writes: readonly Write[], marks: readonly Mark[]): Promise<void> {
     const units = unitsOf(writes)
     const written = [...units.values()].map(unit => this.#appendUnit(unit))
+    if (writes.some(({ bytes }) => bytes > this.#recordsBytesMax())) await Promise.allSettled(written)
     const marked = marks.map(({ marker }) => this.#mark(marker))
     const outcomes = await Promise.allSettled(written)
     const ends = await Promise.allSettled(marked)
@@ -373,10 +374,13 @@ export class StateLog<R> {
     for (const each of [...outcomes, ...ends]) if (each.status === 'rejected') throw each.reason
   }
 
+  /** One batch after the other, so that a write that fails leaves a prefix of its records. Writers order their records for that. */
   async #appendUnit({ producer, records }: Unit): Promise<KafkaErrorName> {
-    const appends = Array.from(inBatches(records, this.#recordsBytesMax()), some => this.#append(some, producer))
-    const outcomes = await Promise.all(appends)
-    return outcomes.find(({ error }) => error !== 'NONE')?.error ?? 'NONE'
+    for (const some of inBatches(records, this.#recordsBytesMax())) {
+      const { error } = await this.#append(some, producer)
+      if (error !== 'NONE') return error
+    }
+    return 'NONE'
   }
 
   async #append(records: readonly KeyAndValue[], producer: ProducerIdentity | null): Promise<AppendOutcome> {
