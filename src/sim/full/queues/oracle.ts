@@ -72,6 +72,8 @@ export class QueueOracle {
   readonly jobs: Job[] = []
   readonly deliveries: Delivery[] = []
   readonly revivals: Revival[] = []
+  /** A restore may have lost letters from before this time. */
+  lettersLostMs = Number.NEGATIVE_INFINITY
   readonly #rules: QueueRules
 
   constructor(rules: QueueRules) {
@@ -127,7 +129,7 @@ export class QueueOracle {
         const deadMs = Math.min(diedMs(previous), diedMs(next))
         const earlier = deliveriesOf(previous)
         for (const delivery of deliveriesOf(next)) {
-          const hasEnded = earlier.some(({ end }) => end?.type === 'accept' && end.sentMs <= delivery.lockedMs)
+          const hasEnded = earlier.some(one => this.#mayHaveEnded(one, delivery.lockedMs))
           if (!hasEnded && diedMs(previous) > delivery.lockedMs + roundingMs)
             yield violation('key out of order', delivery)
           for (const again of earlier.filter(one => isAfter(one, delivery)))
@@ -136,6 +138,13 @@ export class QueueOracle {
         }
       }
     }
+  }
+
+  /** A death counts only where its letter may be lost. Otherwise the letter must show it. */
+  #mayHaveEnded({ end, count, lockedMs }: Delivery, byMs: number): boolean {
+    const type = end !== null && end.sentMs <= byMs ? end.type : null
+    if (type === 'accept') return true
+    return byMs < this.lettersLostMs && lockedMs <= byMs && (type === 'reject' || count >= this.#rules.deliveryLimit)
   }
 
   /** `staysBehind`: a retried record waits behind its key, however long ago the retry was. */

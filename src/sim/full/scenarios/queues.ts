@@ -238,5 +238,6 @@ async function loseTail(run: NodesRun, ground: QueueGround): Promise<void> {
 async function restore(run: NodesRun, ground: QueueGround): Promise<void> {
   const ended = beginRevival(ground, 'all')
   await restoreFromBackups(run)
+  ground.oracle.lettersLostMs = ground.nowMs
   ended(false)
 }
