@@ -110,7 +110,7 @@ const rows = [
     type: 'string',
     default: 'read_uncommitted',
     oneOf: ['read_committed', 'read_uncommitted'],
-    doc: 'Whether a share group receives the records of open and aborted transactions.',
+    doc: 'Whether a share group receives the records of open and aborted transactions. Unless this is set, a group that `queue()`, HTTP or the text protocol began reads only committed records.',
   },
   inherited('share.partition.max.record.locks', {
     default: 2000,

@@ -50,7 +50,8 @@ export interface ShareGroupConfig extends MembershipConfig {
   /** Of one partition. */
   readonly locksMax: number
   readonly offsetReset: ShareOffsetReset
-  readonly readsCommitted: boolean
+  /** Null if the group has no value of its own: then it depends on who began the group. */
+  readonly readsCommitted: boolean | null
   readonly allowsRenewal: boolean
   readonly backoffMs: number
   /** At least `backoffMs`. */
@@ -116,7 +117,9 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
       lockDurationMs: number('share.record.lock.duration.ms'),
       locksMax: number('share.partition.max.record.locks'),
       offsetReset: parseOffsetReset(text('share.auto.offset.reset')) ?? { to: 'latest' },
-      readsCommitted: text('share.isolation.level') === 'read_committed',
+      readsCommitted: overrides.has('share.isolation.level')
+        ? text('share.isolation.level') === 'read_committed'
+        : null,
       allowsRenewal: isTrue(text('share.renew.acknowledge.enable')),
       backoffMs,
       backoffMsMax: Math.max(backoffMs, number('tidelog.share.retry.backoff.max.ms')),

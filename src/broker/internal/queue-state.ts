@@ -1,6 +1,7 @@
 /** Handles the internal requests between partition leaders and the coordinators of share groups. */
 import type { Offset } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
+import { starters } from '../../coordinator/groups/share/queue-store.ts'
 import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
 import {
   claimQueueApi,
@@ -18,8 +19,10 @@ export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
   return [
     handler({
       api: claimQueueApi,
-      handle: async ({ groupId, start, ...asked }) =>
-        portionResponse(await local.claim(groupId, { ...asked, start: start < 0 ? null : (start as Offset) })),
+      handle: async ({ groupId, start, starter, ...asked }) => {
+        const beginning = { start: start < 0 ? null : (start as Offset), starter: starters[starter] ?? 'nobody' }
+        return portionResponse(await local.claim(groupId, { ...asked, ...beginning }))
+      },
       failed: (_request, error) => portionResponse(refusal(forLeader(error))),
     }),
     handler({
@@ -57,9 +60,10 @@ export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
 }
 
 function portionResponse(outcome: Portion | Refused) {
-  if (!isRefused(outcome)) return { errorCode: kafkaErrors.NONE, errorMessage: null, ...outcome }
+  if (!isRefused(outcome))
+    return { errorCode: kafkaErrors.NONE, errorMessage: null, ...outcome, starter: starters.indexOf(outcome.starter) }
   const { error, message } = outcome
-  return { errorCode: kafkaErrors[error], errorMessage: message, ownerEpoch: -1, parts: [], nextPage: -1 }
+  return { errorCode: kafkaErrors[error], errorMessage: message, ownerEpoch: -1, starter: 0, parts: [], nextPage: -1 }
 }
 
 /** A request that timed out is repeated. */

@@ -5,7 +5,7 @@
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import type { LoadedQueue, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
+import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { encodeChange } from '../../queues/encoding.ts'
@@ -68,6 +68,7 @@ export class LedQueue implements Changing {
   readonly partition: PartitionStore
   readonly leaderEpoch: number
   readonly ownerEpoch: number
+  readonly starter: Starter
   readonly core: Queue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
@@ -109,6 +110,7 @@ export class LedQueue implements Changing {
     this.partition = partition
     this.leaderEpoch = partition.leaderEpoch
     this.ownerEpoch = loaded.ownerEpoch
+    this.starter = loaded.starter
     this.usedAtMs = clock.monotonicMs()
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
@@ -315,7 +317,7 @@ export class LedQueue implements Changing {
       this.#settings = settings
       this.core.configure(coreConfig(config, settings))
     }
-    this.reader.isCommitted = config.readsCommitted
+    this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
     this.reader.hasDelays = settings.allowsDelays
     this.core.setMemoryFull(memory.bytes > memory.bytesMax)
     this.core.expireBelow(this.partition.logStartOffset)

@@ -33,7 +33,10 @@ export interface LoadedQueuesParts extends DeadLetterParts {
   readonly memoryBytesMax?: number | undefined
 }
 
-/** Where a queue without state begins if the group has no `share.auto.offset.reset`. Null: it does not begin. */
+/**
+ * Where a queue without state begins if the group has no `share.auto.offset.reset`. Null: it does not begin.
+ * Kafka's share consumers ask for `latest`, and tidelog's own interfaces for `earliest`.
+ */
 export type Beginning = 'earliest' | 'latest' | null
 
 interface Group {
@@ -52,6 +55,8 @@ const idleWhenFullMs = 10_000
 const reportFullMs = 300_000
 const flushMsMax = 2_000
 const never = Number.POSITIVE_INFINITY
+
+const starterOf = { earliest: 'tidelog', latest: 'kafka' } as const
 
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'The partition has no leader at the moment; try again.')
 const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queues in use already; try again later.`)
@@ -162,8 +167,14 @@ export class LoadedQueues {
     const isCurrent = partition.isReady && (this.#parts.storage.isLeased || partition.isIrreplaceable)
     if (!isCurrent || this.#isStopping) return notLeader
     const queue = this.find(groupId, partition)
-    queue?.use()
-    return queue ?? this.#loadOnce(groupId, partition, beginning)
+    if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
+    if (queue.starter === 'nobody' && beginning !== null) {
+      // It was loaded only to be counted, so it has no locks. The next load stores who began the group.
+      queue.retire()
+      return this.#loadOnce(groupId, partition, beginning)
+    }
+    queue.use()
+    return queue
   }
 
   /** As `open`, for metrics. From half of the node's limits on, it neither loads a queue nor keeps an idle one loaded. */
@@ -205,8 +216,8 @@ export class LoadedQueues {
     const other = this.#loading.get(key)
     if (other !== undefined) {
       const outcome = await other
-      const didNotBegin = 'error' in outcome && outcome.error === 'OFFSET_NOT_AVAILABLE' && beginning !== null
-      return didNotBegin ? this.open(groupId, { topicId, partition: index }, beginning) : outcome
+      const didNotBegin = 'error' in outcome ? outcome.error === 'OFFSET_NOT_AVAILABLE' : outcome.starter === 'nobody'
+      return didNotBegin && beginning !== null ? this.open(groupId, { topicId, partition: index }, beginning) : outcome
     }
     if (this.#count + this.#loading.size >= queuesMax) return crowded
     const loading = this.#load(groupId, partition, beginning).finally(() => this.#loading.delete(key))
@@ -217,7 +228,9 @@ export class LoadedQueues {
   async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<LedQueue | Failure> {
     const { store, storage, clock } = this.#parts
     const { topicId, index, leaderEpoch } = partition
-    const load = (start: Offset | null) => store.load(groupId, { topicId, partition: index, leaderEpoch, start })
+    const starter = beginning === null ? 'nobody' : starterOf[beginning]
+    const load = (start: Offset | null) =>
+      store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
     // A take writes nothing, so nothing else keeps a former leader from delivering what this node's workers have accepted.
     if (partition.mayHaveRival === true) return notLeader
     // The group's configs may just have been set through another node, and they decide where a new queue begins.

@@ -171,6 +171,7 @@ test('markers are never given out, and aborted records only to a group that read
   assert.deepEqual(valuesOf(records), ['committed'])
   await world.acknowledge(records)
   assert.partialDeepStrictEqual(await world.counts(), { startOffset: 4, ready: 0 })
+  await world.configure({ 'share.isolation.level': 'read_uncommitted' }, 'other')
   assert.deepEqual(valuesOf(await world.take({ groupId: 'other' })), ['aborted', 'committed'])
 })
 

@@ -3,6 +3,7 @@ import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
   bytes,
+  int8,
   int16,
   int32,
   int64,
@@ -20,6 +21,7 @@ const portion = {
   errorCode: int16,
   errorMessage: nullableString,
   ownerEpoch: int64,
+  starter: int8,
   parts: array(bytes),
   nextPage: int64,
 } as const
@@ -30,7 +32,7 @@ export const claimQueueApi = peerApi(
   message({
     name: 'ClaimQueueRequest',
     ...peerTable('claimQueue'),
-    body: { groupId: string, ...queueId, leaderEpoch: int32, start: int64 },
+    body: { groupId: string, ...queueId, leaderEpoch: int32, start: int64, starter: int8 },
   }),
   message({ name: 'ClaimQueueResponse', ...peerTable('claimQueue'), body: portion }),
 )

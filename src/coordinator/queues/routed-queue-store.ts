@@ -24,6 +24,7 @@ import {
   type QueueSummaries,
   type QueueWrite,
   type StoredSummary,
+  starters,
 } from '../groups/share/queue-store.ts'
 import type { Portion } from '../groups/share/stored-queues.ts'
 import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
@@ -63,9 +64,9 @@ export class RoutedQueueStore implements QueueStore {
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
     while (!isRefused(portion)) {
-      const { ownerEpoch, nextPage } = portion
+      const { ownerEpoch, starter, nextPage } = portion
       for (const part of portion.parts) parts.push(part)
-      if (nextPage < 0) return { error: 'NONE', ownerEpoch, state: await this.#decode(parts) }
+      if (nextPage < 0) return { error: 'NONE', ownerEpoch, starter, state: await this.#decode(parts) }
       portion = this.#isLocal(groupId)
         ? await this.local.portion(groupId, request, ownerEpoch, nextPage)
         : portionOf(await this.#ask(groupId, readQueueApi, { groupId, ...request, ownerEpoch, fromPage: nextPage }))
@@ -142,7 +143,8 @@ export class RoutedQueueStore implements QueueStore {
 
   async #claim(groupId: string, request: LoadRequest): Promise<Portion | Refused> {
     if (this.#isLocal(groupId)) return this.local.claim(groupId, request)
-    return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, start: request.start ?? -1 }))
+    const numbers = { start: request.start ?? -1, starter: starters.indexOf(request.starter ?? 'nobody') }
+    return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, ...numbers }))
   }
 
   /** Otherwise the request is forwarded, even to this node: the forwarder waits while the coordinator moves. */
@@ -167,5 +169,6 @@ export class RoutedQueueStore implements QueueStore {
 
 function portionOf(response: Body<(typeof claimQueueApi)['response']> | null): Portion | Refused {
   if (response === null) return refusal(unavailable)
-  return response.errorCode === 0 ? response : refusal(kafkaErrorName(response.errorCode), response.errorMessage)
+  if (response.errorCode !== 0) return refusal(kafkaErrorName(response.errorCode), response.errorMessage)
+  return { ...response, starter: starters[response.starter] ?? 'nobody' }
 }

@@ -9,7 +9,7 @@ import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { WireReader } from '../../../wire/reader.ts'
 import { WireWriter } from '../../../wire/writer.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import type { QueueId } from './queue-store.ts'
+import { type QueueId, type Starter, starters } from './queue-store.ts'
 
 /** Far from the record types that Kafka assigns. */
 export const queueRecordType = 20_000
@@ -26,6 +26,8 @@ export interface Entry {
   readonly round: number
   /** Not stored in a change. */
   readonly leaderEpoch: number
+  /** Of the group. Not stored in a change. */
+  readonly starter: Starter
   /** Stored in a snapshot only: its lowest unfinished offset. */
   readonly start: number
   readonly payload: Buffer
@@ -66,6 +68,7 @@ export function encodeEntry(entry: Entry, pieceBytesMax: number): Buffer[] {
     to.varlong(entry.ownerEpoch)
     to.varlong(entry.round)
     if (type !== 'change') to.varint(entry.leaderEpoch)
+    if (type !== 'change') to.int8(starters.indexOf(entry.starter))
     if (type === 'snapshot') to.varlong(entry.start)
     to.uvarint(index)
     to.uvarint(count)
@@ -82,11 +85,12 @@ export function decodePiece(value: Buffer): Piece | null {
     const ownerEpoch = from.varlong()
     const round = from.varlong()
     const leaderEpoch = type === 'change' ? -1 : from.varint()
+    const starter = type === 'change' ? 'nobody' : starters[from.int8()]
     const start = type === 'snapshot' ? from.varlong() : 0
     const index = from.uvarint()
     const count = from.uvarint()
-    if (index >= count || start < 0) return null
-    return { type, ownerEpoch, round, leaderEpoch, start, index, count, payload: from.bytes(from.remaining) }
+    if (index >= count || start < 0 || starter === undefined) return null
+    return { type, ownerEpoch, round, leaderEpoch, starter, start, index, count, payload: from.bytes(from.remaining) }
   } catch (error) {
     if (error instanceof ProtocolError) return null
     throw error

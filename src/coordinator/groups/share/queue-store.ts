@@ -37,7 +37,16 @@ export interface QueueId {
   readonly partition: number
 }
 
+/**
+ * Who first asked a group for records: nobody yet, one of Kafka's share consumers, or one of tidelog's own interfaces. That decides the
+ * isolation level of a group without `share.isolation.level`. The order is that of their stored numbers.
+ */
+export const starters = ['nobody', 'kafka', 'tidelog'] as const
+export type Starter = (typeof starters)[number]
+
 export interface LoadRequest extends QueueId {
+  /** Becomes the group's starter, unless it has one. */
+  readonly starter?: Starter
   readonly leaderEpoch: number
   /** Where the queue begins if it has no state yet. With null, such a queue is not created: the error is OFFSET_NOT_AVAILABLE. */
   readonly start: Offset | null
@@ -47,6 +56,7 @@ export interface LoadedQueue {
   readonly error: 'NONE'
   /** Below 2^53. It is never used again for this group id and partition, not even after the group was deleted. */
   readonly ownerEpoch: number
+  readonly starter: Starter
   /** The caller's own copy. */
   readonly state: QueueState
 }

@@ -28,7 +28,7 @@ import {
   queueRecordType,
   splitParts,
 } from './queue-records.ts'
-import type { FencedQueue, LoadRequest, QueueId, QueueWrite, StoredSummary } from './queue-store.ts'
+import type { FencedQueue, LoadRequest, QueueId, QueueWrite, Starter, StoredSummary } from './queue-store.ts'
 
 export interface StoredQueuesParts {
   /** Above every owner epoch that was ever durable in the group's partition of the log. */
@@ -44,6 +44,7 @@ export interface StoredQueuesParts {
 /** Some of a state: its head, unless it continues an earlier portion, and pages. */
 export interface Portion {
   readonly ownerEpoch: number
+  readonly starter: Starter
   readonly parts: readonly Buffer[]
   /** The number of the first page that is left; -1 if there is none. */
   readonly nextPage: number
@@ -95,6 +96,8 @@ export class StoredQueues {
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
+  /** Set before it is durable, so that loads at the same time agree. Every load writes it before it responds. */
+  #starter: Starter = 'nobody'
 
   constructor(groupId: string, parts: StoredQueuesParts) {
     this.#groupId = groupId
@@ -118,6 +121,7 @@ export class StoredQueues {
       return
     }
     const slot = known ?? this.#add(asked)
+    if (this.#starter === 'nobody') this.#starter = asked.starter ?? 'nobody'
     const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
     const isSnapshot = slot.durable === null || slot.doubt !== false
     const former = slot.durable
@@ -146,15 +150,16 @@ export class StoredQueues {
     const durable = this.#slots.get(nameOf(id))?.durable
     if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
     const parts = fromPage === null ? [encodeHead(durable.content.state)] : []
+    const starter = this.#starter
     let bytes = 0
     for (const page of durable.content.state.pageNumbers()) {
       if (page < (fromPage ?? 0)) continue
-      if (bytes >= portionBytes) return { ownerEpoch, parts, nextPage: page }
+      if (bytes >= portionBytes) return { ownerEpoch, starter, parts, nextPage: page }
       const part = durable.content.page(page)
       parts.push(part)
       bytes += part.length
     }
-    return { ownerEpoch, parts, nextPage: -1 }
+    return { ownerEpoch, starter, parts, nextPage: -1 }
   }
 
   /** Stores one round in one write. */
@@ -243,6 +248,7 @@ export class StoredQueues {
     // After a rewrite, the log may begin with entries that the queue's snapshot includes.
     const slot = this.#slots.get(nameOf(id)) ?? (piece?.type === 'snapshot' ? this.#add(id) : null)
     if (piece === null || slot === null) return
+    if (piece.starter !== 'nobody') this.#starter = piece.starter
     if (piece.type === 'snapshot' && slot.durable === null) {
       // If a piece is missing, the queue goes on from its lowest unfinished offset. The owner has another state, so it is fenced.
       slot.durable = {
@@ -315,6 +321,8 @@ export class StoredQueues {
   }
 
   #add(id: QueueId): Slot {
+    // A group whose queues were all deleted begins anew.
+    if (this.#slots.size === 0) this.#starter = 'nobody'
     const slot: Slot = {
       topicId: id.topicId,
       partition: id.partition,
@@ -335,8 +343,9 @@ export class StoredQueues {
     return this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
   }
 
-  #records(slot: Slot, entry: Entry): KindRecord[] {
-    return encodeEntry(entry, this.#parts.pieceBytesMax()).map(value => this.#record(slot, value))
+  #records(slot: Slot, entry: Omit<Entry, 'starter'>): KindRecord[] {
+    const values = encodeEntry({ ...entry, starter: this.#starter }, this.#parts.pieceBytesMax())
+    return values.map(value => this.#record(slot, value))
   }
 
   #record({ key }: Slot, value: Buffer | null): KindRecord {

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
+import { groupId, QueueWorld, valuesOf } from './testing/queue-world.ts'
+
+/** An aborted record, its marker, a plain record and an open transaction. */
+async function addTransactions(world: QueueWorld, index = 0): Promise<void> {
+  const producer = { producerId: 7, producerEpoch: 0 }
+  await world.add(['aborted'], index, { ...producer, transactional: true })
+  await world.partition(index).appendMarker({ ...producer, coordinatorEpoch: 0, isCommit: false })
+  await world.add(['plain'], index)
+  await world.add(['open'], index, { ...producer, transactional: true })
+}
+
+/** The offsets that a share consumer gets of one partition. */
+async function shareFetch(world: QueueWorld, partition: number): Promise<string[]> {
+  const { topicId, leader } = world.partition(partition)
+  const limits = { recordsMax: 500, isRecordLimit: false, bytesMax: 1 << 20, waitMs: 0 }
+  const request = { groupId, memberId: 'ada', partitions: [{ topicId, partition }], ...limits }
+  const acquiring = world.broker(leader).queues.share.acquire({ ...request, signal: new AbortController().signal })
+  const [acquired] = await world.until(acquiring)
+  assert.equal(acquired?.error, 'NONE')
+  return acquired.ranges.map(({ firstOffset, lastOffset }) => `${firstOffset}-${lastOffset}`)
+}
+
+async function resetToStart(world: QueueWorld): Promise<void> {
+  const { queueStore } = world.broker()
+  const resets = [{ topicId: world.partition().topicId, partition: 0, start: 0 as Offset }]
+  const outcome = await world.until(queueStore.local.reset(groupId, true, () => resets))
+  assert.ok('fenced' in outcome)
+  await queueStore.tellLeaders(groupId, outcome.fenced)
+}
+
+test('a group that a take begins reads committed records, also after a restart and a reset', async () => {
+  await using world = await QueueWorld.start()
+  await addTransactions(world)
+  assert.deepEqual(valuesOf(await world.take()), ['plain'])
+  await world.restart()
+  assert.deepEqual(await shareFetch(world, 0), ['2-2'])
+  await resetToStart(world)
+  await world.restart()
+  assert.deepEqual(await shareFetch(world, 0), ['2-2'])
+})
+
+test("a group that a share consumer begins keeps Kafka's default, in all partitions and at all nodes", async () => {
+  await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
+  assert.deepEqual(await shareFetch(world, 0), [])
+  for (const index of [1, 2]) await addTransactions(world, index)
+  const values = [...valuesOf(await world.take()), ...valuesOf(await world.take())]
+  assert.deepEqual(values.sort(), ['aborted', 'aborted', 'open', 'open', 'plain', 'plain'])
+})
+
+test('a leader learns from a coordinator at another node that the group reads committed records', async () => {
+  await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
+  for (const index of [0, 1, 2]) await addTransactions(world, index)
+  const values = []
+  for (let i = 0; i < 3; i++) values.push(...valuesOf(await world.take()))
+  assert.deepEqual(values, ['plain', 'plain', 'plain'])
+})
+
+test('a reset that creates the group leaves the choice to its first worker, even if it was counted before', async () => {
+  await using world = await QueueWorld.start()
+  await addTransactions(world)
+  await resetToStart(world)
+  await world.counts()
+  assert.deepEqual(valuesOf(await world.take()), ['plain'])
+})
+
+test("the group's own config wins", async () => {
+  await using world = await QueueWorld.start({ group: { 'share.isolation.level': 'read_uncommitted' } })
+  await addTransactions(world)
+  assert.deepEqual(valuesOf(await world.take()), ['aborted', 'plain', 'open'])
+})
