@@ -1,4 +1,4 @@
-/** Load from Kafka's Java client (`java/Load.java`), and Kafka's tools. Needs Java 17 and Maven. */
+/** Load from Kafka's Java client (`java/`), and Kafka's tools. Needs Java 17 and Maven. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -42,7 +42,8 @@ export async function javaArguments(): Promise<string[]> {
   return [...QUICK_START, '-Xms512m', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error', '-cp', path]
 }
 
-export class JavaLoad implements AsyncDisposable {
+/** A program of `java/`, which reads commands and prints lines. */
+export class JavaProgram implements AsyncDisposable {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>
   readonly #lines: AsyncIterator<string>
   readonly #closed: Promise<unknown>
@@ -53,30 +54,50 @@ export class JavaLoad implements AsyncDisposable {
     this.#closed = once(this.#child, 'close')
   }
 
-  /** Resolves at the first acknowledgement. */
-  static async start(options: LoadOptions): Promise<JavaLoad> {
-    const { brokers, topic, recordsPerSecond = Infinity, recordsMax = Number.MAX_SAFE_INTEGER } = options
-    const configs = Object.entries(options.configs ?? {}).map(([name, value]) => `${name}=${value}`)
-    const own = [brokers, topic, recordsPerSecond, recordsMax, options.consumes ? 'consume' : 'no', ...configs]
-    const load = new JavaLoad([...(await javaArguments()), 'Load', ...own.map(String)])
-    await load.#line()
-    return load
+  static async start(mainClass: string, args: readonly string[]): Promise<JavaProgram> {
+    return new JavaProgram([...(await javaArguments()), mainClass, ...args])
   }
 
-  /** `finish` stops sending first, and `wait` sends all of `recordsMax`; both wait for the acknowledgements and the consumer. */
-  async ask(command: 'report' | 'finish' | 'wait'): Promise<LoadReport> {
+  send(command: string): void {
     this.#child.stdin.write(`${command}\n`)
-    return JSON.parse(await this.#line())
+  }
+
+  async line(): Promise<string> {
+    const { done, value } = await within(lineMsMax, 'a line from the Java client', this.#lines.next())
+    if (done) throw new Error('the Java client has ended')
+    return value
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill('SIGKILL')
     await this.#closed
   }
+}
 
-  async #line(): Promise<string> {
-    const { done, value } = await within(lineMsMax, 'a line from the Java client', this.#lines.next())
-    if (done) throw new Error('the Java client has ended')
-    return value
+export class JavaLoad implements AsyncDisposable {
+  readonly #program: JavaProgram
+
+  private constructor(program: JavaProgram) {
+    this.#program = program
+  }
+
+  /** Resolves at the first acknowledgement. */
+  static async start(options: LoadOptions): Promise<JavaLoad> {
+    const { brokers, topic, recordsPerSecond = Infinity, recordsMax = Number.MAX_SAFE_INTEGER } = options
+    const configs = Object.entries(options.configs ?? {}).map(([name, value]) => `${name}=${value}`)
+    const own = [brokers, topic, recordsPerSecond, recordsMax, options.consumes ? 'consume' : 'no', ...configs]
+    const program = await JavaProgram.start('Load', own.map(String))
+    await program.line()
+    return new JavaLoad(program)
+  }
+
+  /** `finish` stops sending first, and `wait` sends all of `recordsMax`; both wait for the acknowledgements and the consumer. */
+  async ask(command: 'report' | 'finish' | 'wait'): Promise<LoadReport> {
+    this.#program.send(command)
+    return JSON.parse(await this.#program.line())
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#program[Symbol.asyncDispose]()
   }
 }

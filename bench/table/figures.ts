@@ -10,6 +10,7 @@ export const columns = {
   syncedKafka: 'Kafka, `flush.messages=1`',
   nats: 'NATS JetStream',
   redis: 'Redis Streams',
+  bullMq: 'BullMQ',
   walrus: 'walrus-rust',
   disk: 'the disk alone',
   client: 'the client alone',

@@ -1,0 +1,130 @@
+/**
+ * Jobs of 100 B through `tidelog/queue`, beside BullMQ on a Redis that syncs every write: jobs a second and CPU time per job, for adding and
+ * for working.
+ *
+ *     node bench/queue.ts [tidelog] [bullmq] [--rounds 3] [--scale 1]
+ *
+ * `--scale` multiplies the numbers of jobs. Needs Linux, `redis-server` on PATH or in REDIS_SERVER, and npm, which installs BullMQ into a cache.
+ */
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { tempDir } from '../test/support/temp-dir.ts'
+import { within } from '../test/support/waiting.ts'
+import { printMachine } from './machine.ts'
+import { exactCpuMs } from './process.ts'
+import { type JobQueue, type Payload, startBullMq, startTidelog } from './queue/contenders.ts'
+import { columns, Figures, inDigits, tableOf } from './table/figures.ts'
+
+const { values, positionals } = parseArgs({
+  options: { rounds: { type: 'string', default: '3' }, scale: { type: 'string', default: '1' } },
+  allowPositionals: true,
+})
+
+const jobBytes = 100
+const bulkJobs = 1000
+const singleJobs = Math.ceil(2000 * Number(values.scale))
+/** For each of the two ways to add many. The 100 workers get the jobs of both. */
+const manyJobs = Math.ceil(15 * Number(values.scale)) * bulkJobs
+const stepMsMax = 120_000
+
+const steps = {
+  addOne: 'add, one at a time',
+  workOne: 'work, 1 worker',
+  addMany: 'add, 100 at a time',
+  addBulk: 'add, 1,000 in a call',
+  workMany: 'work, 100 workers',
+  whole: 'add 1,000 in a call, then 100 workers',
+}
+
+/** For each job. */
+interface Cost {
+  readonly ms: number
+  readonly serverMs: number
+  readonly clientMs: number
+}
+
+/** Every id has the same number of digits. */
+const firstId = 100_000_000
+const text = 'x'.repeat(jobBytes - JSON.stringify({ id: firstId, text: '' }).length)
+let nextId = firstId
+const payload = (): Payload => ({ id: nextId++, text })
+
+async function round(queue: JobQueue, figures: Figures): Promise<void> {
+  const note = (step: string, { ms, serverMs, clientMs }: Cost) => {
+    figures.note(`${step} rate`, queue.column, 1000 / ms)
+    figures.note(`${step} cpu`, queue.column, (serverMs + clientMs) * 1000)
+    figures.note(`${step} server`, queue.column, serverMs * 1000)
+  }
+  const add = () => queue.add(payload())
+  const addBulk = () => queue.addBulk(Array.from({ length: bulkJobs }, payload))
+  note(steps.addOne, await costOf(queue, singleJobs, () => repeat(singleJobs, 1, add)))
+  note(steps.workOne, await work(queue, singleJobs, 1))
+  note(steps.addMany, await costOf(queue, manyJobs, () => repeat(manyJobs, 100, add)))
+  const adding = await costOf(queue, manyJobs, () => repeat(manyJobs / bulkJobs, 1, addBulk))
+  note(steps.addBulk, adding)
+  const working = await work(queue, 2 * manyJobs, 100)
+  note(steps.workMany, working)
+  const sum = (part: keyof Cost) => adding[part] + working[part]
+  note(steps.whole, { ms: sum('ms'), serverMs: sum('serverMs'), clientMs: sum('clientMs') })
+}
+
+/** Works off the last `count` jobs, and checks that each came once and that none is left. */
+async function work(queue: JobQueue, count: number, concurrency: number): Promise<Cost> {
+  const deliveries = new Uint8Array(count)
+  await using worker = await queue.worker(concurrency, ({ id }) => {
+    deliveries[nextId - 1 - id]!++
+  })
+  const cost = await costOf(queue, count, () => worker.run(count))
+  if (deliveries.some(times => times !== 1)) throw new Error(`${queue.column} did not deliver each job once`)
+  const left = await queue.unfinished()
+  if (left > 0) throw new Error(`${queue.column} has ${left} jobs left`)
+  return cost
+}
+
+async function repeat(count: number, atOnce: number, call: () => Promise<unknown>): Promise<void> {
+  let left = count
+  const loop = async () => {
+    while (left-- > 0) await call()
+  }
+  await Promise.all(Array.from({ length: atOnce }, loop))
+}
+
+async function costOf({ pid, column }: JobQueue, jobs: number, run: () => Promise<void>): Promise<Cost> {
+  const [serverMs, client, startMs] = [exactCpuMs(pid), process.cpuUsage(), performance.now()]
+  await within(stepMsMax, `${jobs} jobs of ${column}`, run())
+  const [ms, { user, system }] = [performance.now() - startMs, process.cpuUsage(client)]
+  return { ms: ms / jobs, serverMs: (exactCpuMs(pid) - serverMs) / jobs, clientMs: (user + system) / 1000 / jobs }
+}
+
+function print(figures: Figures): void {
+  const both = [columns.tidelog, columns.bullMq]
+  const shown = (value: number | null) => (value === null ? '' : inDigits(value))
+  const ratio = (row: string) => shown(figures.ratio([row, columns.tidelog], [row, columns.bullMq]))
+  const lines = Object.values(steps).map(step => [
+    step,
+    ...both.map(column => shown(figures.median([`${step} rate`, column]))),
+    ratio(`${step} rate`),
+    ...both.map(column => {
+      const [all, server] = ['cpu', 'server'].map(part => shown(figures.median([`${step} ${part}`, column])))
+      return all === '' ? '' : `${all} (${server})`
+    }),
+    ratio(`${step} cpu`),
+  ])
+  const head = ['jobs/s: tidelog', 'BullMQ', 'ratio', 'CPU µs per job (server): tidelog', 'BullMQ', 'ratio']
+  console.log(`\n${tableOf(['', ...head], lines)}\n\nThe goal is a ratio of at least 3 in jobs/s with 100 workers.`)
+}
+
+printMachine()
+await using dir = await tempDir()
+await using stack = new AsyncDisposableStack()
+const queues: JobQueue[] = []
+for (const [name, start] of Object.entries({ tidelog: startTidelog, bullmq: startBullMq })) {
+  const queue = positionals.length > 0 && !positionals.includes(name) ? null : await start(join(dir.path, name))
+  if (queue !== null) queues.push(stack.use(queue))
+}
+const figures = new Figures()
+// The first round only warms up.
+for (let i = 0; i <= Number(values.rounds); i++) {
+  for (const queue of queues) await round(queue, i === 0 ? new Figures() : figures)
+}
+print(figures)
