@@ -12,7 +12,7 @@ import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { JavaProgram } from './java-load.ts'
 import { printMachine } from './machine.ts'
-import { cpuMs } from './process.ts'
+import { cpuMs, exactCpuMs } from './process.ts'
 import { type Broker, createTopic } from './table/brokers.ts'
 import { type Cell, columns, Figures, inDigits, tableOf } from './table/figures.ts'
 
@@ -31,6 +31,7 @@ const heldRecords = 10_000
 
 const rows = {
   consume: 'plain consumer',
+  'consume-small': 'plain consumer, 64 KiB a fetch',
   share: 'share consumer, 500 a fetch',
   'produce-one': 'producer, one a request',
   'share-one': 'share consumer, one a fetch',
@@ -47,6 +48,8 @@ interface Totals {
 
 async function measure(java: JavaProgram, broker: Broker, figures: Figures): Promise<void> {
   const { column, port, pid } = broker
+  // Threads of a JVM end, and the exact count would lose their time.
+  const cpuOf = column === columns.tidelog ? exactCpuMs : cpuMs
   const send = (command: string, ...words: (string | number)[]) =>
     java.send([command, `127.0.0.1:${port}`, ...words].join(' '))
   const fill = async (topic: string, records: number) => {
@@ -58,7 +61,7 @@ async function measure(java: JavaProgram, broker: Broker, figures: Figures): Pro
     send(command, topic, count, rounds)
     const sample = async () => ({
       ...(JSON.parse(await java.line()) as Totals),
-      cpu: cpuMs(pid),
+      cpu: cpuOf(pid),
       ms: performance.now(),
     })
     let before = await sample()
@@ -76,18 +79,19 @@ async function measure(java: JavaProgram, broker: Broker, figures: Figures): Pro
   }
 
   await fill('many', manyRecords * rounds)
-  await inRounds('share', 'many', manyRecords)
-  await inRounds('consume', 'many', manyRecords)
-  await inRounds('share-one', 'many', singleRecords)
   await createTopic(broker, 'single', 1)
+  // The steps with many requests come first, and warm the broker up for the others.
   await inRounds('produce-one', 'single', singleRecords)
+  await inRounds('share-one', 'many', singleRecords)
+  await inRounds('share', 'many', manyRecords)
+  await inRounds('consume-small', 'many', manyRecords)
+  await inRounds('consume', 'many', manyRecords)
 
   await fill('held', heldRecords)
   send('hold', 'held', heldRecords)
-  const { passed, firstMs, heartbeats } = JSON.parse(await java.line())
+  const { passed, firstMs } = JSON.parse(await java.line())
   figures.note(passedRow, column, passed)
   figures.note("ms to a new group's first record", column, firstMs)
-  figures.note('heartbeats until then', column, heartbeats)
 }
 
 function goals(figures: Figures): string {

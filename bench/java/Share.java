@@ -28,7 +28,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  *
  *     fill          produces the records in batches of 16 KiB
  *     produce-one   produces one record at a time
- *     consume       reads with a plain consumer
+ *     consume       reads with a plain consumer, 1 MiB in a fetch as by default
+ *     consume-small the same with 64 KiB, which is what a share consumer gets
  *     share         reads with a share consumer in a new group, with default configs
  *     share-one     the same with one record in each fetch
  *     hold          one share consumer holds the first record, and another takes what it can
@@ -55,7 +56,8 @@ public final class Share {
       switch (words[0]) {
         case "fill" -> fill(brokers, topic, records);
         case "produce-one" -> produceOne(brokers, topic, records, rounds);
-        case "consume" -> consume(brokers, topic, records, rounds);
+        case "consume" -> consume(brokers, topic, 1 << 20, records, rounds);
+        case "consume-small" -> consume(brokers, topic, 1 << 16, records, rounds);
         case "share" -> share(brokers, topic, Map.of(), records, rounds);
         case "share-one" -> share(brokers, topic, ONE_A_FETCH, records, rounds);
         case "hold" -> hold(brokers, topic, records);
@@ -84,8 +86,9 @@ public final class Share {
     }
   }
 
-  static void consume(String brokers, String topic, int records, int rounds) {
-    Map<String, Object> configs = Map.of("bootstrap.servers", brokers, "auto.offset.reset", "earliest");
+  static void consume(String brokers, String topic, int fetchBytes, int records, int rounds) {
+    Map<String, Object> configs =
+        Map.of("bootstrap.servers", brokers, "auto.offset.reset", "earliest", "max.partition.fetch.bytes", fetchBytes);
     try (var consumer = new KafkaConsumer<>(configs, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
       consumer.assign(List.of(new TopicPartition(topic, 0)));
       inRounds(records, rounds, consumer::metrics, () -> consumer.poll(POLL).count());
@@ -105,7 +108,6 @@ public final class Share {
       long start = System.nanoTime();
       while (holder.poll(POLL).isEmpty()) {}
       long firstMs = (System.nanoTime() - start) / 1_000_000;
-      long heartbeats = metric(holder.metrics(), "heartbeat-total");
       int passed = 0;
       try (var other = shareConsumer(brokers, topic, group, Map.of())) {
         for (long until = System.nanoTime() + FIRST_NANOS_MAX; passed < records - 1 && System.nanoTime() < until; ) {
@@ -114,7 +116,7 @@ public final class Share {
           passed += count;
         }
       }
-      System.out.println("{\"firstMs\":" + firstMs + ",\"heartbeats\":" + heartbeats + ",\"passed\":" + passed + "}");
+      System.out.println("{\"firstMs\":" + firstMs + ",\"passed\":" + passed + "}");
     }
   }
 
