@@ -22,9 +22,9 @@ const { values, positionals } = parseArgs({
 
 const jobBytes = 100
 const bulkJobs = 1000
-const singleJobs = Math.ceil(2000 * Number(values.scale))
+const singleJobs = Math.ceil(1500 * Number(values.scale))
 /** For each of the two ways to add many. The 100 workers get the jobs of both. */
-const manyJobs = Math.ceil(15 * Number(values.scale)) * bulkJobs
+const manyJobs = Math.ceil(10 * Number(values.scale)) * bulkJobs
 const stepMsMax = 120_000
 
 const steps = {

@@ -25,8 +25,8 @@ const { values, positionals } = parseArgs({
 const warmUpRounds = 2
 const rounds = warmUpRounds + Number(values.rounds)
 /** In each round. */
-const manyRecords = Math.ceil(400_000 * Number(values.scale))
-const singleRecords = Math.ceil(1500 * Number(values.scale))
+const manyRecords = Math.ceil(200_000 * Number(values.scale))
+const singleRecords = Math.ceil(1000 * Number(values.scale))
 const heldRecords = 10_000
 
 const rows = {
