@@ -118,6 +118,8 @@ export class StoredMetadata {
 
   /** Whether a client may learn of this outcome only when it is stored. A refusal counts too: `EXISTS` is a promise. */
   mustPrecede(command: Command, outcome: Outcome): boolean {
+    // A restart from the store would wait for a founder whose removal it does not find.
+    if (command.do === 'setNodeState') return command.state === 'removed' && this.#node.metadata.isStateless
     if (command.do !== 'allocateProducerIds') return clientChanges.has(command.do)
     return outcome.ok && outcome.value + command.count > this.#mark.nextProducerId + unstoredProducerIdsMax
   }

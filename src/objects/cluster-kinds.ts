@@ -17,16 +17,21 @@ export interface ClusterKind {
 }
 
 export async function kindOf(store: Reader, clusterId: ClusterId): Promise<ClusterKind> {
-  for (const { key, size } of (await listMetadata(store, clusterId)).copies.toReversed()) {
+  const newest = await newestSnapshot(store, clusterId)
+  return { clusterId, snapshot: newest && { key: newest.key.key, isStateless: newest.state.isStateless } }
+}
+
+/** Null if the cluster has no valid one. */
+export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
+  for (const key of (await listMetadata(store, clusterId)).copies.toReversed()) {
     try {
-      const { bytes } = await store.get(key, { from: 0, length: size })
-      const { isStateless } = decodeMetadata(decodeClusterCopy(bytes, key, clusterId).saved.state)
-      return { clusterId, snapshot: { key, isStateless } }
+      const { bytes } = await store.get(key.key, { from: 0, length: key.size })
+      return { key, state: decodeMetadata(decodeClusterCopy(bytes, key.key, clusterId).saved.state) }
     } catch (error) {
       if (!isLost(error)) throw error
     }
   }
-  return { clusterId, snapshot: null }
+  return null
 }
 
 /** The refusal of a start that has to choose among these. */

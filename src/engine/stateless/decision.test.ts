@@ -24,7 +24,8 @@ function decisionOf(nodeId: number, states: string, more: Partial<Situation> = {
   const neighbors = all.flatMap((state, i) => (state === '-' || i + 1 === nodeId ? [] : [neighbor(i + 1, state)]))
   const self = factsOf(all[nodeId - 1] as string)
   const founders = [1, 2, 3] as NodeId[]
-  return decide({ nodeId: nodeId as NodeId, self, waitedMs: 3000, founders, neighbors, stored, ...more }).do
+  const situation = { nodeId: nodeId as NodeId, self, waitedMs: 3000, founders, removed: [], neighbors, stored }
+  return decide({ ...situation, ...more }).do
 }
 
 for (const [states, expected] of [
@@ -58,4 +59,18 @@ test('a controller of an earlier era is not joined, and one that the store lacks
   assert.equal(decisionOf(1, 'empty!', { neighbors: [neighbor(2, 'led', 3), neighbor(3, 'empty!')] }), 'wait')
   assert.equal(decisionOf(1, 'empty', { neighbors: [neighbor(2, 'led', 5)] }), 'refuse')
   assert.equal(decisionOf(1, 'empty led', { stored: null }), 'refuse')
+})
+
+test('whichever founders were removed, the two sides of a partition do not both restart the cluster', () => {
+  const founders = [1, 2, 3, 4, 5] as NodeId[]
+  const subset = (bits: number) => founders.filter(id => bits & (1 << (id - 1)))
+  for (let gone = 0; gone < 32; gone++) {
+    const restarts = (side: readonly NodeId[]) => {
+      const states = founders.map(id => (side.includes(id) ? 'empty!' : '-')).join(' ')
+      return side.some(id => decisionOf(id, states, { founders, removed: subset(gone) }) === 'restart')
+    }
+    for (let side = 0; side < 32; side++) assert.ok(!restarts(subset(side)) || !restarts(subset(~side)))
+    assert.equal(restarts(subset(~gone)), gone !== 31)
+  }
+  assert.equal(decisionOf(2, '- empty! empty!', { removed: [2 as NodeId] }), 'restart')
 })

@@ -2,7 +2,7 @@
  * What a stateless node without a controller does: join the nodes that have one, restart the cluster from the object store, or wait.
  *
  * A restart fences every older era, so a wrong decision costs a pause and no record. The rules only have to make restarts rare, and let
- * one happen whenever a majority of the founders (`--peers`) can reach each other.
+ * one happen whenever a majority of the founders (`--peers`) can reach each other. Founders that the cluster has removed are not waited for.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Neighbor, StatelessFacts } from '../../io/network.ts'
@@ -27,6 +27,8 @@ export interface Situation {
   readonly waitedMs: number
   /** The nodes of `--peers`; only they restart a cluster. */
   readonly founders: readonly NodeId[]
+  /** The nodes that the cluster has removed, as far as this one has read that in the store. */
+  readonly removed: readonly NodeId[]
   /** The other nodes that respond. */
   readonly neighbors: readonly Neighbor[]
   /** Null for an empty store. */
@@ -63,16 +65,34 @@ export function decide(situation: Situation): Decision {
 
 type Other = StatelessFacts & { readonly nodeId: NodeId }
 
-function restartOrWait({ nodeId, self, waitedMs, founders, stored }: Situation, others: readonly Other[]): Decision {
-  if (!founders.includes(nodeId)) return wait('a node of the cluster must have a controller')
+const wayOut = 'start the nodes that are left with --node-id and a --peers list of just those nodes'
+
+/**
+ * A majority of the founders that are left; or half of them, if removed ones that are back make that a majority of all. Any two such
+ * groups share a node, so two sides of a network partition cannot both restart the cluster.
+ */
+function hasQuorum(founders: readonly NodeId[], left: readonly NodeId[], absent: readonly NodeId[]): boolean {
+  const absentLeft = absent.filter(id => left.includes(id)).length
+  return absentLeft * 2 < left.length || (absentLeft * 2 === left.length && absent.length * 2 < founders.length)
+}
+
+function restartOrWait(situation: Situation, others: readonly Other[]): Decision {
+  const { nodeId, self, waitedMs, founders, removed, stored } = situation
+  if (!founders.includes(nodeId)) {
+    const until = 'a node of the cluster must have a controller'
+    return wait(self.isOverdue ? `${until}; if all nodes with --peers are gone for good, ${wayOut}` : until)
+  }
   const present = [{ nodeId, ...self }, ...others].filter(one => founders.includes(one.nodeId))
   const absent = founders.filter(id => !present.some(one => one.nodeId === id))
   // An absent node may be founding a cluster in the same store.
   if (absent.length > 0 && stored === null) {
     return wait(`${nodesText(absent)} must respond before a new cluster can be formed`)
   }
-  if (absent.length * 2 >= founders.length) {
-    return wait(`a majority of --peers must respond, but ${nodesText(absent)} cannot be reached`)
+  const left = founders.filter(id => !removed.includes(id))
+  if (!hasQuorum(founders, left, absent)) {
+    const needed = left.length === 0 ? absent : absent.filter(id => left.includes(id))
+    const until = `a majority of --peers must respond, but ${nodesText(needed)} cannot be reached`
+    return wait(self.isOverdue ? `${until}; if that is for good, ${wayOut}` : until)
   }
   const isElecting = ({ phase, isOverdue }: StatelessFacts) => phase === 'led' || (phase === 'leaderless' && !isOverdue)
   const mayElect = [self, ...others].some(isElecting) || (absent.length > 0 && !present.some(one => one.isOverdue))

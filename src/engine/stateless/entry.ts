@@ -18,6 +18,7 @@ import type { RestoreIo } from '../../objects/restore-io.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { type Decision, decide, listenMs, overdueMs, type StoredCluster } from './decision.ts'
 import { emptyDirectory, statelessIdentity } from './directory.ts'
+import { RemovedNodes } from './removed-nodes.ts'
 import { findCluster, foundCluster, mustBeStateless, storedCluster } from './store.ts'
 
 /**
@@ -107,6 +108,7 @@ class EmptyNode {
   readonly #neighbors: Neighbors
   /** The era of a directory that was older than the store; otherwise -1. */
   readonly #olderEra: number
+  readonly #removed: RemovedNodes
   #clusterId: ClusterId | null
   #stored: StoredCluster | null = null
   #hasAskedStore = false
@@ -115,6 +117,7 @@ class EmptyNode {
   constructor(parts: EntryParts, neighbors: Neighbors, before: NodeIdentity | null) {
     this.#parts = parts
     this.#neighbors = neighbors
+    this.#removed = new RemovedNodes(parts.store, parts.clock)
     this.#clusterId = before?.clusterId ?? null
     this.#olderEra = parts.discard === 'older' && before !== null ? before.statelessEra : -1
     this.#sinceMs = parts.clock.monotonicMs()
@@ -144,19 +147,25 @@ class EmptyNode {
     }
   }
 
-  /** The store is asked after the neighbors, so it has every era that they name. A node that only waits does not ask it again. */
+  /** The store is asked after the neighbors, so it has every era that they name. A node that only waits rarely asks it again. */
   async #decide(): Promise<Decision> {
     const { nodeId, clock, store, named } = this.#parts
     const { founders } = this.#neighbors
     this.#neighbors.describe(this.#facts)
     const neighbors = await this.#neighbors.survey()
-    const decideNow = () =>
-      decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, neighbors, stored: this.#stored })
+    const decideNow = async () => {
+      const stored = this.#stored
+      const isLed = neighbors.some(({ stateless }) => stateless?.phase === 'led' && stateless.era === stored?.era)
+      if (stored !== null && !isLed && this.#waitedMs >= listenMs)
+        await this.#removed.update(stored.clusterId, nodeId, founders, neighbors)
+      const removed = this.#removed.nodeIds
+      return decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, removed, neighbors, stored })
+    }
     // The restart by another node is given time to show.
     if (neighbors.some(({ stateless }) => stateless?.phase === 'restoring')) this.#sinceMs = clock.monotonicMs()
     const before = this.#stored?.era ?? 0
     const isAhead = neighbors.some(({ stateless }) => (stateless?.era ?? 0) > before)
-    const early = decideNow()
+    const early = await decideNow()
     if (this.#hasAskedStore && !isAhead && early.do === 'wait') return early
     const running = neighbors.find(({ stateless, clusterId }) => stateless !== null && clusterId !== null)
     // Only a founder may have to choose among the clusters of the store without a neighbor to go by.

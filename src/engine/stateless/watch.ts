@@ -13,10 +13,11 @@ import type { Engine } from '../engine.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { decide, overdueMs } from './decision.ts'
 import type { Discard } from './entry.ts'
+import { RemovedNodes } from './removed-nodes.ts'
 
 export interface WatchParts {
   readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'archive'>
-  readonly store: Pick<ObjectStore, 'list'>
+  readonly store: Pick<ObjectStore, 'list' | 'get'>
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
   readonly clock: Clock
@@ -33,6 +34,7 @@ const leaderListMs = 60_000
 export class StatelessWatch {
   readonly #parts: WatchParts
   readonly #absent = new AbsentNodes()
+  readonly #removed: RemovedNodes
   readonly #unlisten: () => void
   #leaderlessSinceMs: number | null
   #listedMs: number
@@ -41,6 +43,7 @@ export class StatelessWatch {
 
   constructor(parts: WatchParts) {
     this.#parts = parts
+    this.#removed = new RemovedNodes(parts.store, parts.clock)
     this.#listedMs = parts.clock.monotonicMs()
     this.#leaderlessSinceMs = this.#listedMs
     this.#unlisten = parts.engine.onChange(() => this.#describe())
@@ -74,6 +77,8 @@ export class StatelessWatch {
     if (others.some(one => one.clusterId === clusterId && one.lostDisks.includes(diskId))) {
       return this.#discard('outdated', 'the cluster has removed this node while it was away')
     }
+    if (this.#waitedMs >= overdueMs)
+      await this.#removed.update(clusterId, engine.nodeId, neighbors?.founders ?? [], others)
     if (!this.#hasReasonToList(others) && !this.#isToRestart(others)) return
     const newest = newestEra(await listMetadata(store, clusterId))
     this.#listedMs = clock.monotonicMs()
@@ -101,7 +106,7 @@ export class StatelessWatch {
     if (neighbors === null || !self.isOverdue) return false
     const stored = { clusterId: engine.identity.clusterId, era: engine.identity.statelessEra }
     const situation = { nodeId: engine.nodeId, self, waitedMs: this.#waitedMs, founders: neighbors.founders }
-    return decide({ ...situation, neighbors: others, stored }).do === 'restart'
+    return decide({ ...situation, removed: this.#removed.nodeIds, neighbors: others, stored }).do === 'restart'
   }
 
   #describe(): StatelessFacts {

@@ -1,0 +1,39 @@
+/** The nodes that the cluster has removed, by its metadata in the store. A node without a controller cannot know that from its disk. */
+import type { NodeId } from '../../base/ids.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Neighbor } from '../../io/network.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { newestSnapshot } from '../../objects/cluster-kinds.ts'
+import type { ClusterId } from '../../objects/keys.ts'
+import { listLogAfter, replayLog } from '../../objects/metadata-log.ts'
+
+/** Each look reads all metadata. An outdated list can only delay a restart, or cause one that was not needed. */
+const keptMs = 30_000
+
+export class RemovedNodes {
+  nodeIds: readonly NodeId[] = []
+  readonly #store: Pick<ObjectStore, 'list' | 'get'>
+  readonly #clock: Clock
+  #readMs = Number.NEGATIVE_INFINITY
+
+  constructor(store: Pick<ObjectStore, 'list' | 'get'>, clock: Clock) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  /** Reads the store only where the list matters: this node is a founder, and another founder does not respond. */
+  async update(clusterId: ClusterId, self: NodeId, founders: readonly NodeId[], others: readonly Neighbor[]) {
+    const isPresent = (id: NodeId) => id === self || others.some(one => one.nodeId === id && one.stateless !== null)
+    if (!founders.includes(self) || founders.every(isPresent)) return
+    if (this.#clock.monotonicMs() - this.#readMs < keptMs) return
+    const store = this.#store
+    const newest = await newestSnapshot(store, clusterId)
+    if (newest !== null) {
+      const { key, state } = newest
+      // The restart reports what is missing or corrupt.
+      await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, key))
+      this.nodeIds = [...state.departedNodes]
+    }
+    this.#readMs = this.#clock.monotonicMs()
+  }
+}
