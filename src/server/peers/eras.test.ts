@@ -1,6 +1,8 @@
 /** Stateless nodes connect only within one era: a restart from the store begins a new Raft log, which an older node must not vote on. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { nodeClock } from '../../platform/clock.ts'
+import { findCluster } from './founding.ts'
 import { clusterId, diskOf, TestCluster, type TestNode } from './peers.test-kit.ts'
 
 describe('stateless nodes', { timeout: 60_000 }, () => {
@@ -59,5 +61,20 @@ describe('stateless nodes', { timeout: 60_000 }, () => {
     const [stateless, ordinary] = [await start(1, 1), await start(2, null)]
     assert.deepEqual(await refusalsBetween(stateless, ordinary), new Set(['other mode']))
     assert.deepEqual([stateless.events, ordinary.events], [[], []])
+  })
+
+  it('are not joined by an empty node that lacks the flag', async () => {
+    await start(1, 1)
+    const { peers } = await cluster.listen(3)
+    const finding = findCluster(peers, { clock: nodeClock, onWait: () => {} })
+    await assert.rejects(finding, { code: 'CONFIG', message: /node 1 .* start this node with --stateless/ })
+  })
+
+  it('that are empty found no cluster with a node that lacks the flag', async () => {
+    for (const id of [2, 3]) (await cluster.listen(id)).peers.describe({ era: 0, phase: 'empty', isOverdue: false })
+    const { peers } = await cluster.listen(1)
+    const stop = new AbortController()
+    const onWait = (until: string) => void (/node 2 runs with --stateless/.test(until) && stop.abort())
+    assert.equal(await findCluster(peers, { clock: nodeClock, onWait, signal: stop.signal }), null)
   })
 })

@@ -1,7 +1,9 @@
 /** Asks the other nodes until a node with an empty data directory knows which cluster is its own (`node/formation.ts`). */
+import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { Formation } from '../../node/formation.ts'
+import { Formation, type FormationOutcome } from '../../node/formation.ts'
+import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import type { Peers } from './network.ts'
 
 /** Between two rounds of questions. After a slow round the rest is as long as the round: the machine may be short of CPU. */
@@ -19,7 +21,8 @@ export interface FoundingOptions {
 
 /**
  * Resolves with what to do: found a cluster, under an id that the caller draws, or join one. In either case the caller stores the
- * id, and then tells it (`Peers.introduce`). Null when `signal` came first. Rejects when all others refuse this node.
+ * id, and then tells it (`Peers.introduce`). Null when `signal` came first. Rejects when all others refuse this node,
+ * or their cluster is stateless: an identity would make this directory useless for the corrected command.
  */
 export async function findCluster(
   peers: Peers,
@@ -37,14 +40,16 @@ export async function findCluster(
   while (!isStopped()) {
     const beganMs = clock.monotonicMs()
     formation.beginRound()
+    const stateless: NodeFacts[] = []
     const round = peers.addresses.map(async address => {
       const answer = await peers.ask(address)
-      if (answer !== null) formation.heard(address.nodeId, answer)
+      if (answer?.stateless != null) stateless.push(answer)
+      else if (answer !== null) formation.heard(address.nodeId, answer)
     })
     await Promise.race([Promise.all(round), peers.whenRefused, stopped])
     if (isStopped()) break
     const tookMs = clock.monotonicMs() - beganMs
-    const outcome = formation.outcome()
+    const outcome = besideStateless(formation.outcome(), stateless)
     const isUnconfirmed: boolean = outcome.do === 'found' && tookMs > momentMsMax && !wereAllEmpty
     wereAllEmpty = outcome.do === 'found'
     if (isUnconfirmed) continue
@@ -58,4 +63,16 @@ export async function findCluster(
     await sleep(clock, Math.min(Math.max(tookMs, restMsMin), restMsMax))
   }
   return null
+}
+
+/** Beside an ordinary cluster it is the stateless node that is wrong. Among empty nodes, nobody knows which one is. */
+function besideStateless(outcome: FormationOutcome, stateless: readonly NodeFacts[]): FormationOutcome {
+  const [first] = stateless.toSorted((a, b) => a.nodeId - b.nodeId)
+  if (first === undefined || outcome.do === 'join') return outcome
+  const member = stateless.find(({ clusterId }) => clusterId !== null)
+  if (member !== undefined) {
+    const sentence = `node ${member.nodeId} belongs to a stateless cluster; start this node with --stateless`
+    throw new TidelogError('CONFIG', sentence)
+  }
+  return { do: 'wait', until: `node ${first.nodeId} runs with --stateless: start all nodes with that flag, or none` }
 }
