@@ -14,7 +14,14 @@ import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
 import { archives, type Command } from '../cluster/commands.ts'
-import { loadIdentity, type NodeIdentity, newIdentity, sameEra, saveIdentity } from '../cluster/identity.ts'
+import {
+  loadIdentity,
+  type NodeIdentity,
+  newIdentity,
+  notStateless,
+  sameEra,
+  saveIdentity,
+} from '../cluster/identity.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
@@ -161,7 +168,8 @@ export class Engine implements Storage, AsyncDisposable {
         : { archivedProducers: async (id, segment) => (await this.archive?.producersAtEnd(id, segment)) ?? [] }),
     })
     const { clock, random } = io
-    this.recovery = new Recovery({ ...this.#lossParts, clock, random, confirmed: identity.confirmed })
+    const isStateless = identity.statelessEra !== notStateless
+    this.recovery = new Recovery({ ...this.#lossParts, clock, random, confirmed: identity.confirmed, isStateless })
     this.#services = new Services({
       io,
       settings: this.#settings,

@@ -16,13 +16,15 @@ export class MajorityWatch {
   onWait: (advice: string | null) => void = () => {}
   readonly #clock: Clock
   readonly #node: () => Watched
+  readonly #isStateless: boolean
   readonly #warn: (message: string) => void
   #sinceMs: number | null = null
   #isClosed = false
   #timer: Timer | null = null
   #warned: { readonly advice: string; readonly atMs: number } | null = null
 
-  constructor(clock: Clock, node: () => Watched, warn: (message: string) => void) {
+  constructor(clock: Clock, node: () => Watched, warn: (message: string) => void, isStateless: boolean) {
+    this.#isStateless = isStateless
     this.#clock = clock
     this.#node = node
     this.#warn = warn
@@ -35,7 +37,7 @@ export class MajorityWatch {
 
   /** What the node waits for and what the operator can do; null unless it has waited too long for a majority that is not there. */
   get advice(): string | null {
-    return this.waitedMs < settleMs ? null : adviceOf(this.#node())
+    return this.waitedMs < settleMs ? null : adviceOf(this.#node(), this.#isStateless)
   }
 
   /** At the start, and whenever the controller changes. */
@@ -61,7 +63,7 @@ export class MajorityWatch {
 
   #look(): void {
     this.#timer = this.#clock.setTimer(lookMs, () => this.#look())
-    const advice = adviceOf(this.#node())
+    const advice = adviceOf(this.#node(), this.#isStateless)
     if (advice === null) return
     const atMs = this.#clock.monotonicMs()
     if (advice !== this.#warned?.advice || atMs - this.#warned.atMs >= repeatMs) {
@@ -72,8 +74,12 @@ export class MajorityWatch {
   }
 }
 
-function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched): string | null {
+const statelessAdvice =
+  'If no controller is elected, the cluster restarts from the object store when a majority of --peers runs'
+
+function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched, isStateless: boolean): string | null {
   if (seatOf(membership, peer) === null) {
+    if (isStateless) return `this node has a new data directory and waits to be admitted. ${statelessAdvice}`
     return 'this node has a new data directory and can join only while there is a controller. If a majority of the disks is lost for good, run `tidelog cluster recover` against a node that still has its data'
   }
   const voters = membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId)
@@ -86,7 +92,9 @@ function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched): stri
     ...(absent.length > 0 ? [`${nodesText(absent)} cannot be reached`] : []),
     ...(replaced.length > 0 ? [`${nodesText(replaced)} cannot vote with a new data directory`] : []),
   ]
-  return `it needs ${needed} of ${nodesText(voters)}, but ${facts.join(', and ')}. Start the missing nodes with the data directories that they had. If those are lost for good, \`tidelog cluster recover\` shows how the cluster can continue without them`
+  const lack = `it needs ${needed} of ${nodesText(voters)}, but ${facts.join(', and ')}`
+  if (isStateless) return `${lack}. ${statelessAdvice}`
+  return `${lack}. Start the missing nodes with the data directories that they had. If those are lost for good, \`tidelog cluster recover\` shows how the cluster can continue without them`
 }
 
 export function nodesText(nodeIds: readonly NodeId[]): string {

@@ -38,6 +38,7 @@ export interface RecoveryParts {
   readonly replicas: () => readonly RestoredSegment[]
   /** The latest boot before this one that was registered. */
   readonly confirmed: number
+  readonly isStateless: boolean
   readonly warn: (message: string) => void
 }
 
@@ -54,7 +55,7 @@ export class Recovery implements RecoveryService {
 
   constructor(parts: RecoveryParts) {
     this.#parts = parts
-    this.watch = new MajorityWatch(parts.clock, parts.node, parts.warn)
+    this.watch = new MajorityWatch(parts.clock, parts.node, parts.warn, parts.isStateless)
   }
 
   /**
