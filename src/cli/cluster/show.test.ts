@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { clusterText } from './show.ts'
+import { affectedText, clusterText } from './show.ts'
 
 const node = { up: true, controller: false, voter: true, rack: 'a', doors: {}, leads: 1, copies: 2, behind: 0 }
 const cluster = { clusterId: 'id', status: 'healthy', partitions: { total: 2 }, problems: [], affected: [] }
@@ -24,4 +24,11 @@ it('cluster info leaves out what an older release does not report', () => {
     clusterText({ ...cluster, nodes: [{ ...node, id: 1 }] }),
     /^healthy.*\n\nNODE +STATE +ROLE +LEADS +COPIES +BEHIND +KAFKA/,
   )
+})
+
+it('cluster health shows ten of the partitions that wait for a volume, and all for any other cause', () => {
+  const row = { topic: 'orders', leader: null, replicas: [1], inSyncReplicas: [], why: 'it has no leader' }
+  const affected = Array.from({ length: 100 }, (_, partition) => ({ ...row, partition }))
+  const rowsFor = (code: string) => affectedText({ affected, problems: [{ code, message: '' }] }).match(/^orders/gm)
+  assert.deepEqual([rowsFor('VOLUME_NEEDED')?.length, rowsFor('NO_LEADER')?.length], [10, 100])
 })

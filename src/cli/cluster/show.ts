@@ -83,12 +83,13 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
   await show(flags.output, {
     data: { status, problems, notes, partitions, missingBytes, lost, drains, affected } as unknown as Json,
     names: () => [status],
-    table: () => `${headOf(cluster)}${affected.length === 0 ? '' : `\n${affectedTable(affected)}`}`,
+    table: () => `${headOf(cluster)}${affected.length === 0 ? '' : `\n${affectedText(cluster)}`}`,
   })
   if (status === 'healthy') return
   const mayPass = !problems.some(({ code }) => code === 'RECORDS_LOST' || code === 'RECORDS_CORRUPT')
   const todo = flags.wait === undefined && mayPass ? '; --wait 30s waits until it is healthy' : ''
-  const summaries = problemLines(problems).map(({ summary }) => summary)
+  const causes = problems[0]?.code === 'VOLUME_NEEDED' ? problems.slice(0, 1) : problems
+  const summaries = problemLines(causes).map(({ summary }) => summary)
   throw new CliError(exitCodes.unhealthy, `the cluster is ${status}: ${summaries.join('; ')}${todo}`)
 }
 
@@ -158,6 +159,14 @@ function nodeTable(nodes: readonly ShownNode[]): string {
     ],
     nodes,
   )
+}
+
+const rowsOfOneCauseMax = 10
+
+/** A missing volume affects many partitions alike, and their rows would push the cause off the screen. */
+export function affectedText({ affected, problems }: Pick<ClusterFacts, 'affected' | 'problems'>): string {
+  if (affected.length <= rowsOfOneCauseMax || problems[0]?.code !== 'VOLUME_NEEDED') return affectedTable(affected)
+  return `${affectedTable(affected.slice(0, rowsOfOneCauseMax))}and more; --output json lists ${affected.length}\n`
 }
 
 function affectedTable(affected: readonly Affected[]): string {

@@ -35,12 +35,18 @@ export async function askHealth(
       ...(health.warnings.length > 0 && { warnings: health.warnings.map(told) }),
     },
     names: () => [health.status],
-    table: () => `${[health.status, ...health.warnings.map(wordsOf)].join(', but ')}\n`,
+    table: () => healthText(health),
   })
   if (health.status === 'ready') return
   const why = health.reasons.map(wordsOf).join('; ')
   const todo = flags.wait === undefined ? '; --wait 30s waits for it' : ''
   throw new CliError(exitCodes.unhealthy, `the broker at ${urlOf(door.address)} is not ready: ${why}${todo}`)
+}
+
+/** The gravest warning comes first, and each other one has a line of its own. */
+function healthText({ status, warnings }: Health): string {
+  const [first, ...more] = warnings.map(wordsOf)
+  return `${[first === undefined ? status : `${status}, but ${first}`, ...more].join('\n- ')}\n`
 }
 
 /** A broker that starts says later where its HTTP port is. */

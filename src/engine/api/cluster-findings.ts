@@ -13,6 +13,7 @@ const problemCodes = {
   RECORDS_LOST: 'failing',
   RECORDS_CORRUPT: 'failing',
   ROLE_MISSING: 'failing',
+  VOLUME_NEEDED: 'failing',
   NO_LEADER: 'failing',
   RECORDS_OFFLINE: 'failing',
   TOO_FEW_IN_SYNC: 'failing',
@@ -55,6 +56,8 @@ export interface ClusterNote {
 export interface Findings {
   readonly problems: readonly ClusterProblem[]
   readonly notes: readonly ClusterNote[]
+  /** By `partitionKey`: partitions that wait for the takeover of a journal on a volume. */
+  readonly waitingForVolume?: ReadonlySet<string>
 }
 
 const gravity = Object.keys(problemCodes)

@@ -11,7 +11,7 @@ import type { Journal } from '../../cluster/journals.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
-import { pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
+import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { decided } from '../tiering/parts.ts'
@@ -163,6 +163,7 @@ export class Takeovers {
     const what = `took over the journal of node ${journal.nodeId}, with ${count} segments`
     if (losses.length === 0) report({ event: 'archive', what })
     else report({ event: 'archive problem', what: `${what}; records are lost: ${losses.slice(0, 10).join('; ')}` })
+    for (const line of lossLines(node().metadata, taken)) report({ event: 'archive problem', what: line })
   }
 
   #placer() {

@@ -25,7 +25,7 @@ import { Departures } from './departures.ts'
 import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
-import { storeUnavailable, takeoverProblems } from './stored-topics.ts'
+import { storeUnavailable, takeoverFindings } from './stored-topics.ts'
 
 export interface ClusterHealthParts {
   readonly clock: Clock
@@ -86,12 +86,14 @@ export class ClusterHealth implements Health {
     const warning = this.#parts.storage.archive?.warning ?? null
     const failing =
       warning === null ? [] : [{ code: 'STORE_FAILING', message: `node ${node.peer.nodeId}: ${warning}` } as const]
+    const { problems: ofTakeovers, waitingForVolume } = takeoverFindings(node.metadata)
     return {
+      waitingForVolume,
       problems: [
         ...memberProblems(node),
         ...ofStore,
         ...(this.waitsForStore ? [storeUnavailable(node.peer.nodeId)] : []),
-        ...takeoverProblems(node.metadata),
+        ...ofTakeovers,
       ],
       notes: [...notes, ...failing, ...sizeNotes(node.metadata)],
     }

@@ -7,7 +7,7 @@
 
 import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { ackQuorumOf } from '../../chain/segment.ts'
+import { ackQuorumOf, partitionKey } from '../../chain/segment.ts'
 import { hasBrokerRole, hasStorageRole } from '../../cluster/eligibility.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
 import { type Members, minInsyncOf, unmetMinInsync } from '../../config/min-insync.ts'
@@ -15,6 +15,7 @@ import {
   type ClusterNote,
   type ClusterProblem,
   type ClusterStatus,
+  type Findings,
   gravestFirst,
   metadataBehind,
   namesText,
@@ -26,7 +27,7 @@ import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
 import type { ClusterNode, PartitionStore, Storage, Topic } from '../api/storage.ts'
 import { assignmentNotes } from './assignment-notes.ts'
 import { corruptionProblems } from './corruption-report.ts'
-import { isLostRange, lackOf, nothing, offsetsText, whyLacking } from './missing-replicas.ts'
+import { isLostRange, type Lack, lackOf, nothing, offsetsText, whyLacking } from './missing-replicas.ts'
 
 export interface NodeView extends ClusterNode, Counts {
   readonly isController: boolean
@@ -105,6 +106,9 @@ export async function viewCurrentCluster(
   return { ...view, status: statusOf(problems), problems }
 }
 
+/** It counts as under-replicated, and no node is to blame. */
+const onVolume: Lack = { ...nothing }
+
 const mayBeOld = ({ code }: ClusterProblem) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND'
 
 /**
@@ -135,9 +139,9 @@ export function viewCluster(
   const nodes = storage.nodes()
   const { leaderId, voters, observers } = storage.quorum()
   const learners = new Set(observers.filter(({ staysLearner }) => staysLearner === true).map(({ nodeId }) => nodeId))
-  const survey = new Survey(nodes, affectedMax, corruption.segments)
+  const ofMembers: Findings = storage.health?.findings() ?? { problems: [], notes: [] }
+  const survey = new Survey(nodes, affectedMax, corruption.segments, ofMembers.waitingForVolume)
   for (const topic of topics) survey.add(topic, storage.health?.replicasDue(topic) ?? 0)
-  const ofMembers = storage.health?.findings() ?? { problems: [], notes: [] }
   const drains = naming(storage.health?.departures.drains() ?? [], affectedMax > 0 ? topics : [])
   const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
   const staying = nodes.filter(node => !drains.some(({ nodeId }) => nodeId === node.nodeId))
@@ -212,8 +216,15 @@ class Survey {
   readonly #corrupt: ReadonlyMap<string, readonly CorruptSegment[]>
   /** Of the partitions that a node is behind in, those where no repair can succeed, and their bytes. */
   readonly #stuck = new Map<NodeId, { partitions: number; bytes: number }>()
+  readonly #waitingForVolume: ReadonlySet<string>
 
-  constructor(nodes: readonly ClusterNode[], affectedMax: number, corrupt: readonly CorruptSegment[]) {
+  constructor(
+    nodes: readonly ClusterNode[],
+    affectedMax: number,
+    corrupt: readonly CorruptSegment[],
+    waitingForVolume: ReadonlySet<string> = new Set(),
+  ) {
+    this.#waitingForVolume = waitingForVolume
     this.#corrupt = Map.groupBy(corrupt, ({ topic, partition }) => `${topic}-${partition}`)
     this.#nodes = nodes
     const hasRacks = new Set(nodes.flatMap(({ rack }) => rack ?? [])).size > 1
@@ -249,7 +260,7 @@ class Survey {
     return quorum > 1 && racks.some(rack => racks.filter(other => other === rack).length >= quorum)
   }
 
-  #addPartition({ name, settings }: Topic, partition: PartitionStore, wanted: number): void {
+  #addPartition({ id, name, settings }: Topic, partition: PartitionStore, wanted: number): void {
     const { leader, replicas, redundancy } = partition
     const { partitions } = this
     partitions.total++
@@ -263,7 +274,10 @@ class Survey {
     const hasTooFew = unmetMinInsync(settings, { wanted: redundancy.wanted, open }, this.#members) !== null
     if (leader < 0) partitions.withoutLeader++
     else if (hasTooFew) partitions.tooFewInSync++
-    const lack = lackOf(partition, wanted, this.#down)
+    const waiting = this.#waitingForVolume
+    const waitsForVolume = waiting.size > 0 && waiting.has(partitionKey({ topicId: id, index: partition.index }))
+    // No node can catch up with records that are on a volume.
+    const lack = waitsForVolume ? onVolume : lackOf(partition, wanted, this.#down)
     const corrupt = this.#corrupt.size === 0 ? undefined : this.#corrupt.get(`${name}-${partition.index}`)
     if (lack === nothing && leader >= 0 && !hasTooFew && corrupt === undefined) return
     const unreadable = corrupt?.find(one => one.unreadable !== null)
@@ -285,6 +299,7 @@ class Survey {
     const whys = [
       whyCorrupt(unreadable ?? corrupt?.[0]),
       whyLacking(partition, wanted, { ...lack, missing }, this.#down),
+      waitsForVolume ? 'its journal is on a volume' : '',
     ]
     this.affected.push({ topic: name, partition, why: whys.filter(why => why !== '').join(', ') || tooFew })
   }

@@ -1,8 +1,9 @@
 /** What health says of topics with `tidelog.flush=store`. They need no replicas, so counting those shows none of it. */
 import type { NodeId } from '../../base/ids.ts'
+import { partitionKey } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { pendingSegments } from '../../objects/journal/takeover.ts'
-import type { ClusterProblem } from '../api/cluster-findings.ts'
+import { type ClusterProblem, nodesText } from '../api/cluster-findings.ts'
 
 export function storeUnavailable(nodeId: NodeId): ClusterProblem {
   const message = `producers of diskless topics wait at node ${nodeId}: the object store does not confirm its writes`
@@ -10,12 +11,25 @@ export function storeUnavailable(nodeId: NodeId): ClusterProblem {
 }
 
 /** A partition that has moved on has a leader, and yet its sealed segment may be nowhere but in a closed journal. */
-export function takeoverProblems(metadata: Metadata): ClusterProblem[] {
+export function takeoverFindings(metadata: Metadata) {
   const waiting = [...metadata.journals.records.values()].filter(
     ({ id, state }) => state === 'closed' && pendingSegments(metadata, id).length > 0,
   )
-  return [...new Set(waiting.map(({ nodeId }) => nodeId))].map(nodeId => ({
-    code: 'RECORDS_OFFLINE',
-    message: `the newest records that node ${nodeId} wrote to diskless topics cannot be read until its journal is taken over; if that lasts, the logs of the nodes say why`,
-  }))
+  const problems = [...Map.groupBy(waiting, ({ store }) => store)].flatMap(([volume, journals]) => {
+    const nodeIds = [...new Set(journals.map(({ nodeId }) => nodeId))].sort((a, b) => a - b)
+    return volume === '' ? nodeIds.map(notTakenOver) : [volumeNeeded(volume, nodeIds)]
+  })
+  const onVolumes = waiting.flatMap(({ id, store }) => (store === '' ? [] : pendingSegments(metadata, id)))
+  const open = onVolumes.filter(({ segment }) => segment.end === null)
+  return { problems, waitingForVolume: new Set(open.map(({ partition }) => partitionKey(partition))) }
+}
+
+function notTakenOver(nodeId: NodeId): ClusterProblem {
+  const message = `the newest records that node ${nodeId} wrote to diskless topics cannot be read until its journal is taken over; if that lasts, the logs of the nodes say why`
+  return { code: 'RECORDS_OFFLINE', message }
+}
+
+function volumeNeeded(volume: string, nodeIds: readonly NodeId[]): ClusterProblem {
+  const message = `the newest records of ${nodesText(nodeIds)} are on the volume ${volume}, and their partitions wait; if no node has that volume, start one with it as --journal-store`
+  return { code: 'VOLUME_NEEDED', message }
 }

@@ -11,7 +11,7 @@ import { closeJournal, followJournals, takeIn } from '../../cluster/journal-chan
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Taking } from '../restore-io.ts'
-import { pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
+import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
 
 /** Each holds a part of its journal in memory. */
 const takeoversMax = 4
@@ -43,6 +43,7 @@ export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: M
       const outcome = takeIn(state, command)
       if (!outcome.ok) throw new TidelogError('CORRUPT', `journal ${journal.id} cannot be taken in: ${outcome.message}`)
     }
+    for (const line of lossLines(state, taken)) warn(line)
   })
   followJournals(state)
 }

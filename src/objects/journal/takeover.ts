@@ -98,6 +98,27 @@ export async function takeOverJournal(
   return found.all()
 }
 
+const lossesPerLine = 50
+const lossesMax = 1000
+
+/** For the log: where partitions end or have a gap after an accepted loss. Nobody knows how many records an open segment had. */
+export function lossLines(metadata: Metadata, taken: readonly TakenSegment[]): string[] {
+  const losses = taken.flatMap(({ partition, segment, end, isCut }) => {
+    const topic = metadata.topics.get(partition.topicId)
+    if (!isCut || topic === undefined || end === segment.end) return []
+    const what = segment.end === null ? `continues at offset ${end}` : `lacks offsets ${end} to ${segment.end - 1}`
+    return [`${topic.name}-${partition.index} ${what}`]
+  })
+  losses.sort(new Intl.Collator('en', { numeric: true }).compare)
+  const lines: string[] = []
+  for (let from = 0; from < Math.min(losses.length, lossesMax); from += lossesPerLine) {
+    const some = losses.slice(from, from + lossesPerLine).join(', ')
+    lines.push(`these partitions may have lost records, and new records reuse the offsets of a lost end: ${some}`)
+  }
+  if (losses.length > lossesMax) lines.push(`${losses.length - lossesMax} more segments may have lost records`)
+  return lines
+}
+
 class Findings {
   heldBytes = 0
   readonly #io: TakeoverIo

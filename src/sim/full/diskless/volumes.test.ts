@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
+import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { isSeal } from '../../../objects/keys.ts'
 import type { SimulatedVolume } from '../../fakes/volume.ts'
 import { giveVolumes, newVolume, restart } from '../scenarios/volumes.ts'
 import { Ground } from './ground.ts'
+import { engineOf } from './steps.ts'
 
 async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<ArchiveSettings> = {}) {
   const ground = await Ground.start(settings)
@@ -91,3 +93,38 @@ test('nodes without the volume wait and name it; --accept-data-loss gives up onl
   await run.pass(2000)
   assert.notEqual(mountPoint.id, null)
 })
+
+for (const kept of [0, 1]) {
+  test(`a volume is lost with all disks, and ${kept} records are left: health, the log and the leader epoch say so`, async () => {
+    using ground = await Ground.start(kept === 0 ? {} : { sharedMs: 1000 }, 1 << 20, { isStateless: true })
+    const { run } = ground
+    await giveVolumes(run, true)
+    await ground.createStored('stored', 1)
+    await ground.finish(ground.append('stored', 0, '<a>'))
+    await run.pass(3000)
+    await ground.finish(ground.append('stored', 0, '<b>'))
+    const epoch = ground.partition('stored')?.leaderEpoch as number
+    const { id } = run.machine(1).volume as SimulatedVolume
+    for (const nodeId of run.nodeIds) run.wipe(nodeId)
+    for (const nodeId of run.nodeIds) {
+      run.machine(nodeId).volume = null
+      run.start(nodeId)
+    }
+    await run.pass(15_000)
+    const engine = engineOf(ground, 1)
+    const { problems, affected } = await ground.finish(viewCurrentCluster(engine, () => engine.topics(), 100))
+    assert.match(problems[0]?.message ?? '', new RegExp(`on the volume ${id}.*--journal-store`))
+    assert.doesNotMatch(JSON.stringify([problems, affected.map(({ why }) => why)]), /catching up/)
+
+    const logged: string[] = []
+    run.scheduler.onTrace = line => void (line.includes('archive problem') && logged.push(line))
+    run.machine(2).acceptsDataLoss = true
+    await restart(run, 2, null)
+    await ground.finish(ground.append('stored', 0, '<c>'))
+    assert.equal(await ground.valuesOf('stored'), kept === 0 ? 'c' : 'ac')
+    assert.match(logged.join('\n'), new RegExp(`stored-0 continues at offset ${kept}\\b`))
+    // What a consumer asks that has read both records.
+    assert.ok((ground.partition('stored')?.leaderEpoch as number) > epoch)
+    assert.equal(ground.partition('stored')?.endOfEpoch(epoch).endOffset, kept)
+  })
+}
