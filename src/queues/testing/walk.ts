@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { Prng } from '../../base/prng.ts'
-import { mergeChanges } from '../change.ts'
 import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
 import { pageSize } from '../offset-set.ts'
 import { Queue } from '../queue.ts'
 import { QueueState } from '../state.ts'
 import type { Acknowledgement, Change, Found, Holder, QueueConfig, Range, Read } from '../types.ts'
 import { TestClock } from './harness.ts'
+import { mergeChanges } from './merge-changes.ts'
 
 interface Entry {
   readonly offset: number

@@ -1,6 +1,6 @@
-/** Merging of changes. `QueueState.apply` applies them, and `unwritten.ts` makes them. */
-import { highest } from './state.ts'
-import type { Change, Range } from './types.ts'
+/** Merges changes. Tests make larger changes with it than a queue makes by itself. */
+import { highest } from '../state.ts'
+import type { Change, Range } from '../types.ts'
 
 /** One change with the effect of `earlier` followed by `later`. */
 export function mergeChanges(earlier: Change, later: Change): Change {
