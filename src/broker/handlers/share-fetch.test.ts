@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { TopicId } from '../../base/ids.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
@@ -375,4 +376,19 @@ describe('errors', () => {
     }
     assert.equal(await new Consumer(world, 'ada', 3).fetch({ 0: [] }), '0: 1-1#1')
   })
+})
+
+test('a final request waits only seconds for a coordinator, and its acknowledgements are stored later', async () => {
+  await using world = await start({ nodes: 2 })
+  const ada = new Consumer(world, 'ada', world.partition().leader)
+  await world.add(['a'])
+  await ada.fetch({ 0: [] })
+  world.cluster.lead(offsetsTopicName, 0, -1)
+  const beganMs = world.clock.monotonicMs()
+  assert.equal(await ada.acknowledge({ 0: [[0, 0, accept]] }, { shareSessionEpoch: -1 }), 'REQUEST_TIMED_OUT')
+  assert.ok(world.clock.monotonicMs() - beganMs < 6_000)
+  world.cluster.lead(offsetsTopicName, 0, 2)
+  await world.clock.run(1000)
+  await world.restart(world.partition().leader)
+  assert.deepEqual(await world.take(), [])
 })

@@ -1,5 +1,6 @@
 /** What ShareFetch and ShareAcknowledge have in common: the member, its acknowledgements, and the form of the response. */
 import type { TopicId } from '../../base/ids.ts'
+import { within } from '../../engine/api/deadline.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ShareAcknowledgeRequest } from '../../wire/messages/share-fetch.ts'
 import { type AccessRule, topicRules } from '../access/api-permissions.ts'
@@ -24,6 +25,8 @@ export interface Acknowledged extends QueuePartition {
 /** Kafka's bound: the length of a UUID as text. */
 const memberIdLengthMax = 36
 const renewType = 4
+/** A consumer that closes does not wait out a coordinator's outage. Its acknowledgements may still become durable. */
+const finalMsMax = 5_000
 const noLeader = { leaderId: -1, leaderEpoch: -1 }
 
 const acknowledgeMessages: Partial<Record<KafkaErrorName, string>> = {
@@ -88,16 +91,19 @@ export function acknowledge(
   { isRenewAck, shareSessionEpoch }: ShareRequest,
   context: RequestContext,
 ): Promise<Acknowledged[]> {
-  const { queues, shareSessions } = context.parts
+  const { queues, shareSessions, clock } = context.parts
+  const isFinal = shareSessionEpoch === shareEpochs.final
   const errorOf = topicChecker(context)
   const all = partitions.map(async ({ topicId, partition, ranges }): Promise<Acknowledged> => {
     let error = errorOf(topicId)
     if (error === 'NONE' && !isRenewAck && ranges.some(range => range.acknowledgeTypes.includes(renewType)))
       error = 'INVALID_REQUEST'
-    if (error === 'NONE') error = await queues.acknowledge(session, { topicId, partition }, ranges)
+    if (error !== 'NONE') return { topicId, partition, error }
+    const storing = queues.acknowledge(session, { topicId, partition }, ranges)
+    error = (await (isFinal ? within(clock, finalMsMax, storing) : storing)) ?? 'REQUEST_TIMED_OUT'
     return { topicId, partition, error }
   })
-  if (shareSessionEpoch === shareEpochs.final) shareSessions.end(session)
+  if (isFinal) shareSessions.end(session)
   return Promise.all(all)
 }
 
