@@ -345,6 +345,8 @@ export class Queue {
       else this.#keys?.unread.add(from, to)
       this.#offer(from, to)
     }
+    // A letter can outlive its count: after a reset, or if it was written twice.
+    this.#count('dead', -Math.min(assigned.length, this.#state.totals.dead))
     return assigned.length
   }
 

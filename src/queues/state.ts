@@ -58,7 +58,7 @@ export class QueueState {
     for (const { from, to } of change.finished) this.finish(from, to)
     for (const assignment of change.assigned) this.assign(assignment.from, assignment.to, assignment)
     this.frontier = Math.max(this.frontier, change.frontier)
-    this.totals = highest(this.totals, change.totals)
+    this.totals = latest(this.totals, change.totals)
   }
 
   /** After a restore, new records reuse the offsets from the partition's end on. Returns whether the state changed. */
@@ -123,8 +123,9 @@ export class QueueState {
   }
 }
 
-export function highest(a: Totals, b: Totals): Totals {
-  return { dead: Math.max(a.dead, b.dead), expired: Math.max(a.expired, b.expired) }
+/** A retry lowers the count of dead records. */
+export function latest(earlier: Totals, later: Totals): Totals {
+  return { dead: later.dead, expired: Math.max(earlier.expired, later.expired) }
 }
 
 export function countOf(ranges: readonly Range[]): number {

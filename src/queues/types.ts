@@ -23,7 +23,7 @@ export type Assignment = Range & Details
 
 /** Counters since the queue began. They never fall. */
 export interface Totals {
-  /** Records that were given up, with or without a dead letter. */
+  /** Records that were given up, with or without a dead letter, and not retried since. */
   readonly dead: number
   /** Records that retention deleted before they were finished. */
   readonly expired: number

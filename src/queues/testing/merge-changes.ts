@@ -1,5 +1,5 @@
 /** Merges changes. Tests make larger changes with it than a queue makes by itself. */
-import { highest } from '../state.ts'
+import { latest } from '../state.ts'
 import type { Change, Range } from '../types.ts'
 
 /** One change with the effect of `earlier` followed by `later`. */
@@ -9,7 +9,7 @@ export function mergeChanges(earlier: Change, later: Change): Change {
     frontier: Math.max(earlier.frontier, later.frontier),
     finished: ascending(without(earlier.finished, overridden), later.finished),
     assigned: ascending(without(earlier.assigned, overridden), later.assigned),
-    totals: highest(earlier.totals, later.totals),
+    totals: latest(earlier.totals, later.totals),
   }
 }
 

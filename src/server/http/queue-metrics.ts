@@ -41,7 +41,11 @@ export const queueMetrics: readonly Metric[] = [
     'Records that wait for an earlier record with the same key.',
     ({ blocked }) => blocked,
   ),
-  ofPartition('tidelog_queue_dead_records', 'Records that were rejected or ran out of attempts.', ({ dead }) => dead),
+  ofPartition(
+    'tidelog_queue_dead_records',
+    'Records that were rejected or ran out of attempts, and were not retried since.',
+    ({ dead }) => dead,
+  ),
   ofPartition(
     'tidelog_queue_expired_records',
     'Records that retention deleted before they were finished.',
