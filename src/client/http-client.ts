@@ -40,6 +40,8 @@ const idleMsMax = 55_000
 const lastResponseMsMax = 1_000
 /** A wrong certificate or scheme does not get better with time. */
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
+const unknownAuthority = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_SIGNATURE_FAILURE/
+const caAdvice = "Set tls.ca to the certificate of the broker's CA: the contents of the PEM file, not its path."
 
 export class HttpClient {
   readonly #nodes: readonly Node[]
@@ -133,7 +135,8 @@ function exchange(
 function faultOf(error: Error, { origin }: URL): TidelogError {
   if (error instanceof TidelogError) return error
   const { code = '' } = error as NodeJS.ErrnoException
-  const message = `The request to ${origin} failed: ${error.message.trim() || code}.`
+  const advice = unknownAuthority.test(code) ? ` ${caAdvice}` : ''
+  const message = `The request to ${origin} failed: ${error.message.trim() || code}.${advice}`
   return new TidelogError(permanentFault.test(code) ? 'CONFIG' : 'OVERLOADED', message, error)
 }
 

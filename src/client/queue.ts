@@ -91,7 +91,16 @@ export interface Queue<T> extends AsyncDisposable {
 }
 
 const timeoutMsDefault = 30_000
-const settingNames = ['partitions', 'attempts', 'backoffMs', 'backoffMsMax', 'lockMs', 'order', 'deadLetters']
+const settingNames = [
+  'partitions',
+  'attempts',
+  'backoffMs',
+  'backoffMsMax',
+  'lockMs',
+  'order',
+  'isolation',
+  'deadLetters',
+]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
 const jobNames = ['value', 'key', 'headers', 'delayMs']
 const addNames = ['delayMs']

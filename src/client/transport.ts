@@ -37,6 +37,8 @@ export interface QueueSettings {
   readonly lockMs?: number
   /** With `key`, jobs with the same key run one after the other. */
   readonly order?: 'none' | 'key'
+  /** Whether jobs of open and aborted transactions are delivered. They are not, unless a Kafka share consumer began the group. */
+  readonly isolation?: 'read_committed' | 'read_uncommitted'
   /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
   readonly deadLetters?: string
 }
@@ -90,7 +92,7 @@ export interface QueueInfo {
   readonly delayed: number
   /** Waiting for an earlier job with the same key. */
   readonly blocked: number
-  /** Rejected, or out of attempts. */
+  /** Rejected or out of attempts, and not retried since. */
   readonly dead: number
   /** Deleted by retention before they were finished. */
   readonly expired: number
@@ -100,6 +102,8 @@ export interface QueueInfo {
   readonly deadLettersWaiting: number
   /** Why they cannot be written there; null if nothing has failed. */
   readonly deadLetterProblem: string | null
+  /** False until a worker of the group has asked for a job of this topic. Until then, all its records count as ready. */
+  readonly hasBegun: boolean
 }
 
 export interface RetriedJobs {

@@ -59,6 +59,8 @@ type Written<Name extends string> = Name extends `${infer First}_${infer Rest}`
 
 /** Null where there is none of that name. */
 export function operationOf(word: string): number | null {
-  const name = Object.keys(operations).find(each => written(each) === word.trim().toLowerCase())
+  // Kafka's tools write AlterConfigs, and its protocol ALTER_CONFIGS.
+  const letters = (text: string) => text.trim().toLowerCase().replace(/[-_]/g, '')
+  const name = Object.keys(operations).find(each => letters(each) === letters(word))
   return name === undefined ? null : operations[name as keyof typeof operations]
 }

@@ -1,6 +1,7 @@
 /** `tidelog queue`, and `tidelog group` on share and streams groups: as real processes, against three nodes in this process. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { pause } from '../../src/platform/real-time.ts'
 import { startCluster } from '../../src/testing.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { Cli } from '../support/cli.ts'
@@ -29,12 +30,14 @@ describe('the command line', () => {
     await mail.add({ value: 'later' }, { delayMs: 3_600_000 })
     assert.equal((await mail.take({ waitMs: 30_000 }))[0]?.value, 'first')
 
-    const [list, info, groups, typo] = await Promise.all([
+    const [list, info, groups, typo, consume] = await Promise.all([
       cli.json(['queue', 'list', '--json']),
       cli.text(['queue', 'info', 'senders']),
       cli.text(['group', 'ls']),
       cli.run(['queue', 'info', 'sender']),
+      cli.run(['consume', 'mail', '-g', 'senders']),
     ])
+    assert.deepEqual([consume.code, /senders belongs to a queue/.test(consume.stderr)], [1, true])
     const counts = { ready: 0, locked: 1, delayed: 1, blocked: 2, dead: 1, expired: 0, deadLettersWaiting: 0 }
     const { oldestAgeMs } = (list as [{ queues: [{ oldestAgeMs: number }] }])[0].queues[0]
     assert.ok(oldestAgeMs > 0)
@@ -112,4 +115,28 @@ describe('the command line', () => {
     assert.match(reset.stderr, /has a member .* reset only while it is empty/)
     assert.match(retry.stderr, /app is a streams group, not a queue/)
   })
+})
+
+it('queue ls and group ls fail while groups have no coordinator', async () => {
+  const configs = { 'offsets.topic.num.partitions': '1', 'offsets.topic.replication.factor': '1' }
+  await using cluster = await startCluster({ configs })
+  await (await cluster.queue('mail')).take({ waitMs: 1 })
+  const coordinator = await cluster.writerOf('__consumer_offsets', 0)
+  const other = (coordinator % 3) + 1
+  await cluster.kill(coordinator)
+  while (
+    cluster
+      .broker(other)
+      .engine.nodes()
+      .some(({ nodeId, isUp }) => nodeId === coordinator && isUp)
+  )
+    await pause(50)
+  const cli = new Cli(cluster.broker(other).bootstrap)
+  for (const { code, stdout, stderr } of await Promise.all([
+    cli.run(['queue', 'ls', '--json']),
+    cli.run(['group', 'ls']),
+  ])) {
+    assert.deepEqual([code, String(stdout)], [1, ''])
+    assert.match(stderr, /incomplete.*__consumer_offsets without a leader \(all\)/)
+  }
 })

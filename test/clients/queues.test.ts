@@ -216,7 +216,9 @@ describe('the limits of HTTP clients', () => {
     await using wrong = as('app', 'wrong')
     await using distrustful = connect(`https://${broker.http}`)
     await assert.rejects(wrong.queue('mail'), { code: 'REFUSED', message: /LOGIN_REQUIRED/ })
-    await assert.rejects(distrustful.queue('mail'), { code: 'CONFIG', message: /certificate/ })
+    await assert.rejects(distrustful.queue('mail'), { code: 'CONFIG', message: /certificate.*tls\.ca/ })
+    await using withPath = connect(`https://${broker.http}`, { tls: { ca: 'ca.pem' } })
+    await assert.rejects(withPath.queue('mail'), { code: 'CONFIG', message: /tls\.ca.*not its path/ })
     await assert.rejects(app.queue('mail'), /NOT_ALLOWED/)
     await admin.queue('mail', settings)
 

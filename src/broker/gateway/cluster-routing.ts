@@ -260,7 +260,7 @@ export class ClusterRouting implements Routing {
   async describe(groupId: string) {
     const group = await this.viewGroup({ groupId, offsetsMax: 0, lookUpsMax: 0 })
     if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE' as const, members: [], state: 'Dead' }
-    return { error: errorOf(group), members: group.members, state: group.state }
+    return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
   }
 
   #askLeader<A extends Api>(topic: Topic, index: number, request: Omit<Forwarded<A>, 'leader'>) {

@@ -176,7 +176,7 @@ export class Door {
 
   /** What the principal is told who may not do this; null when he may. */
   refusal(rule: AccessRule, name: string): Refused | null {
-    return this.#parts.access.check(this.#principal, rule, name) ? null : refuse(rule.refusal, name)
+    return this.#parts.access.check(this.#principal, rule, name) ? null : denied(rule, name)
   }
 
   /** The topic takes requests when this resolves. */
@@ -217,6 +217,19 @@ export class Door {
   /** Creates what a queue lacks, and stores the settings of its group that differ. */
   setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(1), { groupId, topic, settings }))
+  }
+
+  /** Refuses the id of a group that is not a share group, and fails if that is unknown. Only who may describe the group is told. */
+  checkQueueGroup(groupId: string): Promise<Done> {
+    return this.#attempt<Done>('checkQueueGroup', async () => {
+      if (this.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
+      const { error, type = 'classic' } = await this.#parts.routing.describe(groupId)
+      if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
+      if (error !== 'NONE' || type === 'share') return { error: 'NONE' }
+      const kind = type === 'classic' ? 'classic consumer' : type
+      const message = `${groupId} is a ${kind} group, not a queue. Give the queue another group.`
+      return { error: 'GROUP_ID_NOT_FOUND', message }
+    })
   }
 
   /** The topic is gone when this resolves, and with it what groups had committed of it. */
@@ -503,6 +516,7 @@ export class Door {
       const refusal = rule === accessRules.produce ? refuseTopic(topic) : null
       return refusal ?? { error: 'NONE', topic }
     }
+    if (topic === rule.refusal) return denied(rule, name)
     return topic === 'UNKNOWN_TOPIC_OR_PARTITION' ? unknownTopic(name) : refuse(topic, name)
   }
 
@@ -572,6 +586,10 @@ const unsure: Refused = {
 
 function unknownTopic(name: string): Refused {
   return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }
+}
+
+function denied({ refusal, operation, resource }: AccessRule, name: string): Refused {
+  return { error: refusal, message: `Not authorised for ${name}; that needs ${operation} on the ${resource}.` }
 }
 
 function refuse(error: KafkaErrorName, what: string): Refused {

@@ -6,6 +6,7 @@
 import { noTopicId, type Offset } from '../../base/ids.ts'
 import { type ShownMetrics, shownMetrics } from '../../config/shown-metrics.ts'
 import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-prices.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
 import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
@@ -92,8 +93,23 @@ export class Overview {
     return { isComplete: error === 'NONE', groups: this.#seen(groups) }
   }
 
-  /** Those of all nodes. */
-  async allGroups(): Promise<Listed> {
+  /** Those of all nodes. No node reports the groups of the `leaderless` partitions of the offsets topic. */
+  async allGroups(): Promise<Listed & { readonly leaderless: readonly number[] }> {
+    const before = this.#leaderless()
+    const { isComplete, groups } = await this.#groupsOfNodes()
+    const leaderless = before.length > 0 ? before : this.#leaderless()
+    return { isComplete: isComplete && leaderless.length === 0, leaderless, groups }
+  }
+
+  #leaderless(): number[] {
+    const { cluster, storage } = this.#parts
+    if (cluster === null) return []
+    const up = new Set(storage.nodes().flatMap(({ nodeId, isUp }) => (isUp ? nodeId : [])))
+    const partitions = storage.topicByName(offsetsTopicName)?.partitions ?? []
+    return partitions.flatMap(({ index, leader }) => (up.has(leader) ? [] : index))
+  }
+
+  async #groupsOfNodes(): Promise<Listed> {
     const { cluster, storage } = this.#parts
     const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
     const here = await this.groups()

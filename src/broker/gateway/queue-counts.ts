@@ -4,6 +4,8 @@ import type { Door } from './gateway.ts'
 
 export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders'>
 
+type Counted = Outcome<{ readonly counts: QueueTotals & { readonly hasBegun: boolean } }>
+
 type Nullable<T> = { readonly [Name in keyof T]: T[Name] | null }
 
 export type ShownCounts = Nullable<QueueTotals>
@@ -26,19 +28,21 @@ const unknown: ShownCounts = {
 }
 
 /** Fails if a partition does not respond: a sum without it would look like fewer jobs. */
-export async function countQueue(
-  gateway: Door,
-  groupId: string,
-  topic: string,
-): Promise<Outcome<{ readonly counts: QueueTotals }>> {
+export async function countQueue(gateway: Door, groupId: string, topic: string): Promise<Counted> {
   const described = await gateway.queues.describe(groupId, topic)
-  if (described.error === 'GROUP_ID_NOT_FOUND') return countRecords(gateway, topic)
-  if (described.error !== 'NONE') return described
+  if (described.error !== 'NONE' && described.error !== 'GROUP_ID_NOT_FOUND') return described
+  const hasBegun = described.error === 'NONE' && described.hasBegun
+  const checked = hasBegun ? null : await gateway.checkQueueGroup(groupId)
+  if (checked !== null && checked.error !== 'NONE') return checked
+  if (described.error !== 'NONE') return countRecords(gateway, topic)
   const silent = described.partitions.find(({ counts }) => counts === null)
   if (silent !== undefined) {
     return { error: 'LEADER_NOT_AVAILABLE', message: `${topic}-${silent.partition} has no counts: ${silent.problem}` }
   }
-  return { error: 'NONE', counts: totalsOf(described.partitions.flatMap(({ counts }) => counts ?? [])) }
+  return {
+    error: 'NONE',
+    counts: { ...totalsOf(described.partitions.flatMap(({ counts }) => counts ?? [])), hasBegun },
+  }
 }
 
 /** By topic, for `/api/v1` and the command line. A topic's sums are null unless all its partitions have counts. */
@@ -76,7 +80,7 @@ function totalsOf(all: readonly QueueCounts[]): QueueTotals {
 }
 
 /** In a cluster that has never used a queue, every record is ready. Asking must not raise its feature level. */
-async function countRecords(gateway: Door, name: string): Promise<Outcome<{ readonly counts: QueueTotals }>> {
+async function countRecords(gateway: Door, name: string): Promise<Counted> {
   const found = gateway.topic(name)
   if (found.error !== 'NONE') return found
   let ready = 0
@@ -85,5 +89,8 @@ async function countRecords(gateway: Door, name: string): Promise<Outcome<{ read
     ready += marks.highWatermark - marks.logStartOffset
   }
   const others = { locked: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: ready === 0 ? 0 : null }
-  return { error: 'NONE', counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null } }
+  return {
+    error: 'NONE',
+    counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null, hasBegun: false },
+  }
 }

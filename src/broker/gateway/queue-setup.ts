@@ -18,7 +18,7 @@ import type { Done, Door, Refused } from './gateway.ts'
 /** As a client gave them, unchecked. */
 export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
 
-type Gateway = Pick<Door, 'find' | 'createTopic' | 'refusal'>
+type Gateway = Pick<Door, 'find' | 'createTopic' | 'refusal' | 'checkQueueGroup'>
 type Configs = readonly (readonly [name: string, value: string])[]
 
 export const delayConfig = 'tidelog.share.delay.enable'
@@ -29,6 +29,7 @@ const configNames = {
   backoffMsMax: 'tidelog.share.retry.backoff.max.ms',
   lockMs: 'share.record.lock.duration.ms',
   order: 'tidelog.share.order',
+  isolation: 'share.isolation.level',
   deadLetters: 'errors.deadletterqueue.topic.name',
 } as const
 const partitionsMax = 10_000
@@ -41,6 +42,9 @@ export async function setUpQueue(
   const problem = problemIn(settings, topic, context)
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
   const changes = changesOfGroup(gateway, context, groupId, settings)
+  const checked = await gateway.checkQueueGroup(groupId)
+  // A program that stores no configs can add jobs while the group has no coordinator.
+  if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
@@ -52,7 +56,7 @@ export async function setUpQueue(
 
 function problemIn(settings: QueueSettings, topic: string, { parts }: RequestContext): string | null {
   for (const [name, value] of Object.entries(settings)) {
-    const isText = name === 'order' || name === 'deadLetters'
+    const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
     if (value == null || (isText ? typeof value === 'string' : Number.isSafeInteger(value))) continue
     return `${name} must be a ${isText ? 'string' : 'whole number'}.`
   }
@@ -113,6 +117,11 @@ async function findOrCreate(
   const found = await gateway.find(name)
   if (found.error !== 'UNKNOWN_TOPIC_OR_PARTITION' && found.error !== 'TOPIC_AUTHORIZATION_FAILED') return found
   const created = await gateway.createTopic(name, { partitions: partitions ?? -1, configs: { [flag]: 'true' } })
+  if (created.error === 'TOPIC_AUTHORIZATION_FAILED') {
+    const needed =
+      found.error === created.error ? 'DESCRIBE on the topic, and CREATE if it does not exist' : 'CREATE on the topic'
+    return { error: created.error, message: `Not authorised for ${name}; that needs ${needed}.` }
+  }
   if (created.error !== 'TOPIC_ALREADY_EXISTS') return created
   const again = await gateway.find(name)
   if (again.error !== 'UNKNOWN_TOPIC_OR_PARTITION') return again

@@ -56,6 +56,8 @@ export interface FoundOffset {
 
 export interface GroupSummary {
   readonly error: KafkaErrorName
+  /** Classic if left out. */
+  readonly type?: string
   readonly members: readonly unknown[]
   readonly state: string
 }

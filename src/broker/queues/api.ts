@@ -21,12 +21,13 @@ export interface Queues {
   /**
    * All partitions of the topic; without one, of every topic that the group has used and the caller may describe. Needs DESCRIBE on
    * the group. A `scrape` waits only so long for leaders, and loads no queue at a leader that is short of memory.
+   * `hasBegun`: the group has stored state for one of these topics.
    */
   describe(
     groupId: string,
     topic?: string,
     scrape?: Scrape,
-  ): Promise<Outcome<{ readonly partitions: readonly QueueDescription[] }>>
+  ): Promise<Outcome<{ readonly partitions: readonly QueueDescription[]; readonly hasBegun: boolean }>>
   /**
    * Makes the records that the group's dead letters name unfinished again, with a delivery count of 0. Each letter is retried once.
    * Needs READ on the group, on its dead-letter topic and on the topics that the letters name.
@@ -111,7 +112,7 @@ export interface QueueCounts {
   readonly delayed: number
   /** Waiting for an earlier record with the same key. */
   readonly blocked: number
-  /** Rejected, or out of deliveries. */
+  /** Rejected or out of deliveries, and not retried since. */
   readonly dead: number
   /** Deleted by retention before they were finished. */
   readonly expired: number

@@ -166,7 +166,11 @@ export class QueueService implements Queues {
     const visible = used.filter(topic => this.#caller.refusal(topicRules.describe, topic.name) === null)
     const topics = named === null ? visible.sort((a, b) => (a.name < b.name ? -1 : 1)) : [named.topic]
     const described = await Promise.all(topics.map(topic => this.#describeTopic(groupId, topic, stored, scrape)))
-    return { error: 'NONE', partitions: described.flat() }
+    return {
+      error: 'NONE',
+      partitions: described.flat(),
+      hasBegun: topics.some(({ id }) => used.some(one => one.id === id)),
+    }
   }
 
   async #describeTopic(

@@ -6,12 +6,14 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Consumer, type GroupPartitionsAssigner, type Message, type MessagesStream } from '@platformatic/kafka'
+import { exitCodes } from '../../base/errors.ts'
 import { type Cluster, offsetAt, type TopicFacts } from '../client/connection.ts'
 import type { Printer } from './run.ts'
 import '../client/decoders.ts'
 import { CommittedConsumer, isolationOf } from '../client/isolation.ts'
 import { isPassing, retriesMax, retryMs } from '../client/retry.ts'
-import { attempt, OutputClosed } from '../terminal/failure.ts'
+import { findGroup } from '../group/describe.ts'
+import { attempt, CliError, kafkaErrorName, OutputClosed } from '../terminal/failure.ts'
 import type { ConsumedRecord } from './format.ts'
 
 export interface MemberOptions {
@@ -45,11 +47,19 @@ export async function readAsMember(cluster: Cluster, topic: TopicFacts, options:
     try {
       return await readOnce(cluster, await cluster.topic(topic.name), options, printed)
     } catch (error) {
+      if (kafkaErrorName(error) === 'INCONSISTENT_GROUP_PROTOCOL') await refuseOtherKind(cluster, options.group)
       failures = printed.records > records ? 1 : failures + 1
       if (!isPassing(error) || failures > retriesMax(options) || options.signal.aborted) throw error
       await sleep(retryMs)
     }
   }
+}
+
+async function refuseOtherKind(cluster: Cluster, id: string): Promise<void> {
+  const type = (await findGroup(cluster, id).catch(() => null))?.type
+  if (type !== 'share' && type !== 'streams') return
+  const owner = type === 'share' ? 'a queue (a share group)' : 'a streams group'
+  throw new CliError(exitCodes.runtime, `the name ${id} belongs to ${owner}; give --group another name`)
 }
 
 async function readOnce(cluster: Cluster, topic: TopicFacts, options: MemberOptions, printed: Printed): Promise<void> {

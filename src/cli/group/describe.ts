@@ -6,6 +6,7 @@ import {
   type listGroupsV5,
 } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { Cluster } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
@@ -60,6 +61,26 @@ export async function findGroup(cluster: Cluster, id: string): Promise<GroupFact
 /** Of every type, by id. Without `types` the library lists only classic groups. */
 export function allGroups(cluster: Cluster) {
   return attempt('list groups', () => cluster.admin.listGroups({ types: [] }))
+}
+
+/** As `allGroups`. No node reports the groups of a partition without a leader: `missing` is then the error to end with. */
+export async function knownGroups(cluster: Cluster) {
+  const before = await missingGroups(cluster)
+  const groups = [...(await allGroups(cluster)).values()]
+  return { groups, missing: before ?? (await missingGroups(cluster)) }
+}
+
+async function missingGroups(cluster: Cluster): Promise<CliError | null> {
+  const [[topic], up] = await attempt('list groups', () =>
+    Promise.all([cluster.topics([offsetsTopicName]), cluster.nodeIds()]),
+  )
+  const leaderless = topic?.partitions.flatMap(({ partition, leader }) => (up.includes(leader) ? [] : partition)) ?? []
+  if (leaderless.length === 0) return null
+  const which = leaderless.length === topic?.partitions.length ? 'all' : leaderless.join(', ')
+  return new CliError(
+    exitCodes.runtime,
+    `the list is incomplete: the groups in partitions of ${offsetsTopicName} without a leader (${which}) are missing; 'tidelog cluster health' says more`,
+  )
 }
 
 /** One that must exist; where it does not, the error names the nearest that does. */

@@ -3,7 +3,7 @@ import { type Cluster, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
-import { allGroups, committedOf, type GroupFacts, requireGroup } from './describe.ts'
+import { committedOf, type GroupFacts, knownGroups, requireGroup } from './describe.ts'
 import type { MemberFacts } from './members.ts'
 
 interface ListedGroup {
@@ -15,8 +15,9 @@ interface ListedGroup {
 
 export async function listGroups(flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
-    const listed = await allGroups(cluster)
-    const groups: ListedGroup[] = [...listed.values()]
+    const { groups: listed, missing } = await knownGroups(cluster)
+    if (missing !== null && listed.length === 0) throw missing
+    const groups: ListedGroup[] = listed
       .map(({ id, state, protocolType, groupType }) => ({ id, state, protocolType, type: groupType ?? 'classic' }))
       .sort((a, b) => (a.id < b.id ? -1 : 1))
     await show(flags.output, {
@@ -33,6 +34,7 @@ export async function listGroups(flags: BrokerFlags & OutputFlags): Promise<void
           groups,
         ),
     })
+    if (missing !== null) throw missing
   })
 }
 

@@ -4,7 +4,7 @@ import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../br
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { askOwn, requireSuccess } from '../client/ask-own.ts'
 import { type Cluster, withCluster } from '../client/connection.ts'
-import { allGroups, requireQueue } from '../group/describe.ts'
+import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
 
@@ -17,8 +17,9 @@ interface Listed {
 
 export async function listQueues(flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
-    const all = [...(await allGroups(cluster)).values()]
+    const { groups: all, missing } = await knownGroups(cluster)
     const ids = all.flatMap(({ id, groupType }) => (groupType === 'share' ? id : [])).sort()
+    if (missing !== null && ids.length === 0) throw missing
     const groups: Listed[] = []
     for (let at = 0; at < ids.length; at += groupsPerRequestMax) {
       for (const group of await count(cluster, 'list queues', ids.slice(at, at + groupsPerRequestMax))) {
@@ -42,6 +43,7 @@ export async function listQueues(flags: BrokerFlags & OutputFlags): Promise<void
       if (problem !== null) note(printable(`${id}: ${problem}`))
       noteProblems(id, queues)
     }
+    if (missing !== null) throw missing
   })
 }
 

@@ -159,7 +159,11 @@ function segmentView(segment: SegmentFacts) {
 }
 
 async function listGroups({ see, engine }: Seen, ask: PageAsk) {
-  const { isComplete, groups } = await see().allGroups()
+  const { isComplete, leaderless, groups } = await see().allGroups()
+  if (leaderless.length > 0) {
+    const message = `the groups in these partitions of __consumer_offsets have no coordinator: ${leaderless.join(', ')}`
+    throw new HttpProblem('NOT_READY', message, "try again in a moment; 'tidelog cluster health' says more")
+  }
   if (!isComplete) throw loading(engine())
   const { items, next } = pageByName(groups, ({ groupId }) => groupId, ask)
   return {

@@ -93,7 +93,17 @@ function acknowledgementIn(given: unknown, index: number): Acknowledgement {
 }
 
 async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
-  const known = ['topic', 'partitions', 'attempts', 'backoffMs', 'backoffMsMax', 'lockMs', 'order', 'deadLetters']
+  const known = [
+    'topic',
+    'partitions',
+    'attempts',
+    'backoffMs',
+    'backoffMsMax',
+    'lockMs',
+    'order',
+    'isolation',
+    'deadLetters',
+  ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
   const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
   return done.error === 'NONE' ? ok({}) : refusedReply(done)

@@ -42,7 +42,7 @@ const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string
 
 export function problemOf({ error, message }: Refused): Problem {
   const [code, hint] = problems[kindOfRefusal(error)]
-  return problem(code, message, hint)
+  return problem(code, code === 'UNAVAILABLE' ? message.replace(/; try again\.$/, '.') : message, hint)
 }
 
 /** `more` has the outcome of each record, where some have succeeded. */
