@@ -1,6 +1,6 @@
 // Makes the programs of dist/ out of the sources: a broker needs 600 of those, and starts in half the time with a few files. They lie side
 // by side in one folder, so that each finds the others whichever of them it has become a part of.
-import { copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { copyFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -16,9 +16,6 @@ const entries = {
   'compute-worker': 'platform/compute/compute-worker',
   'compaction-worker': 'platform/compute/compaction-worker',
 }
-
-/** The entry points that programs import. */
-const libraries = ['index', 'testing', 'queue']
 
 /** V8 keeps a file with any other character in two bytes for each, and reads it slower. */
 const inLatin1 = {
@@ -57,17 +54,6 @@ await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
 
 // For loaders that cannot require an ES module, Jest above all. jose exists only as one, so it is included, with its license. The
 // worker threads are loaded by Node itself, and stay the ones above.
-await bundle({ names: libraries, format: 'cjs', ending: 'cjs', bundled: ['jose'] })
+await bundle({ names: ['index', 'testing', 'queue'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
-
-// The compiler has declared every source file. A program can import only the declarations that the entry points lead to.
-const dist = join(root, 'dist')
-const needed = new Set(libraries.map(name => join(dist, `${name}.d.ts`)))
-for (const file of needed) {
-  for (const [, path] of readFileSync(file, 'utf8').matchAll(/["'](\.{1,2}\/[^"']+)\.ts["']/g))
-    needed.add(join(dirname(file), `${path}.d.ts`))
-}
-for (const name of readdirSync(dist, { recursive: true })) {
-  if (name.endsWith('.d.ts') && !needed.has(join(dist, name))) rmSync(join(dist, name))
-}

@@ -17,7 +17,11 @@ if (compiler !== null) {
   const began = new Date()
   // Of sources that are gone nothing stays.
   rmSync(join(root, 'dist'), { recursive: true, force: true })
-  const steps = [[compiler, '-p', 'tsconfig.build.json'], [join('scripts', 'bundle.mjs')]]
+  const steps = [
+    [compiler, '-p', 'tsconfig.build.json'],
+    [join('scripts', 'prune-declarations.mjs')],
+    [join('scripts', 'bundle.mjs')],
+  ]
   const isDone = words => spawnSync(node, words, { cwd: root, stdio: 'inherit' }).status === 0
   if (steps.every(isDone)) {
     // A source that changed while it was read is younger.
