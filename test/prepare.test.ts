@@ -22,6 +22,7 @@ function makeCheckout(checkout: string): void {
   }
   for (const path of manifests) write(path, '{}')
   write('node_modules/typescript/bin/tsc', '')
+  write('scripts/prune-declarations.mjs', '')
   write(
     'scripts/bundle.mjs',
     `import { mkdirSync, writeFileSync } from 'node:fs'
