@@ -23,6 +23,8 @@ export interface Book {
   readonly topic: string
   readonly name: string
   readonly replicas: number
+  /** With `tidelog.flush=relaxed`, a record is acknowledged before its sync. */
+  readonly isRelaxed: boolean
   readonly acknowledged: Entry[]
 }
 
@@ -57,6 +59,7 @@ export class Ledger {
           topic,
           name: `${topic}-${index}`,
           replicas,
+          isRelaxed: configs.get('tidelog.flush') === 'relaxed',
           acknowledged: [],
         })
       }

@@ -169,6 +169,9 @@ const rolesLost: NodesScenario = {
   },
 }
 
+/** How long a simulated disk may take to sync a record that it has written. */
+const unsyncedMsMax = 1_000
+
 async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   const { prng, scheduler } = run
   const taken: { nodeId: number; files: ReadonlyMap<string, Buffer>; had: ReturnType<typeof whatTheyHave> }[] = []
@@ -212,7 +215,10 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   }
   await allServe(run)
   await giveUpLostSegments(run)
-  await ledger.check((_book, { atMs }) => (atMs < firstMs ? 'it was acknowledged before the first backup' : null))
+  // A backup has what a power loss would have left, so it may lack the last records of a relaxed topic.
+  await ledger.check(({ isRelaxed }, { atMs }) =>
+    atMs + (isRelaxed ? unsyncedMsMax : 0) < firstMs ? 'it was acknowledged before the first backup' : null,
+  )
   await run.pass(1000)
   // What only the newest backup has is either there, or named in its node's log.
   await ledger.check((book, entry) => {
