@@ -281,11 +281,14 @@ export class NodesCluster {
     const replicationFactor = Math.min(this.engines.length, 3)
     const all = new Map(Object.entries(configs))
     if (replicationFactor === 1) all.delete('min.insync.replicas')
+    // Stateless nodes know a topic before the store has it, and until then the loss of all disks takes it.
+    let mayBeLost = this.metadata?.isStateless === true
     this.spawn(async () => {
       const outcome = await this.engines[0]?.createTopic({ name, partitions, replicationFactor, configs: all })
+      mayBeLost = false
       if (outcome?.error !== 'NONE') this.broken('no start', `topic ${name}: ${outcome?.error}`)
     })
-    const isKnown = () => this.engines.every(engine => engine.topicByName(name) !== undefined)
+    const isKnown = () => !mayBeLost && this.engines.every(engine => engine.topicByName(name) !== undefined)
     if (!(await this.until(isKnown, startLimitMs))) this.broken('no start', `topic ${name} was not created`)
   }
 
