@@ -219,6 +219,14 @@ export class Door {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(1), { groupId, topic, settings }))
   }
 
+  /** Runs work that calls Kafka's handlers, under this caller's ACLs and quotas. A fault becomes a refusal. */
+  withContext<D extends { readonly error: KafkaErrorName }>(
+    what: string,
+    work: (context: RequestContext) => Promise<D>,
+  ): Promise<D | Refused> {
+    return this.#attempt(what, () => work(this.#context(0)))
+  }
+
   /** Refuses the id of a group that is not a share group, and fails if that is unknown. Only who may describe the group is told. */
   checkQueueGroup(groupId: string): Promise<Done> {
     return this.#attempt<Done>('checkQueueGroup', async () => {
