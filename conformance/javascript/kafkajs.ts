@@ -217,7 +217,7 @@ function countAll({ topic, expected, timeoutMs }: Fields<'countAll'>): Promise<O
     null,
     false,
     ({ batch }, done) => {
-      for (const { value } of batch.messages) counted.add(value)
+      for (const { offset, value } of batch.messages) counted.addOnce(batch.partition, Number(offset), value)
       if (counted.distinct >= expected) done()
     },
     () => ({ received: counted.received, distinct: counted.distinct }),

@@ -170,8 +170,8 @@ function countAll({ topic, expected, timeoutMs }: Fields<'countAll'>): Promise<O
     null,
     timeoutMs,
     FetchIsolationLevels.READ_UNCOMMITTED,
-    ({ value }, done) => {
-      counted.add(value)
+    ({ partition, offset, value }, done) => {
+      counted.addOnce(partition, Number(offset), value)
       if (counted.distinct >= expected) done()
     },
     () => ({ received: counted.received, distinct: counted.distinct }),

@@ -92,6 +92,14 @@ export function bulkValue(i: number, valueBytes: number): string {
 export class BulkCount {
   received = 0
   readonly #seen = new Set<number>()
+  readonly #nextOffsets = new Map<number, number>()
+
+  /** For a client that reads in a group and commits nothing. It begins again when it rejoins, as kafkajs does after a change of leader. */
+  addOnce(partition: number, offset: number, value: Buffer | string | null): void {
+    if (offset < (this.#nextOffsets.get(partition) ?? 0)) return
+    this.#nextOffsets.set(partition, offset + 1)
+    this.add(value)
+  }
 
   add(value: Buffer | string | null): void {
     this.received++

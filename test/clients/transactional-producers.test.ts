@@ -6,11 +6,10 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type EachBatchPayload, Kafka, logLevel, type Producer } from 'kafkajs'
 import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
-import { apis } from '../../src/wire/api-keys.ts'
-import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
+import { atLeader } from '../support/at-leader.ts'
 import { Cli } from '../support/cli.ts'
-import { KafkaClient } from '../support/kafka-client.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
+import { readEnds } from '../support/read-committed.ts'
 import { TextClient } from '../support/text-client.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -107,16 +106,8 @@ for (const brokers of [1, 3]) {
       await open.send({ topic: 'stable', messages: [{ value: 'two' }] })
       const writer = await cluster.writerOf('stable', 0)
       await cluster.restart(writer)
-      const client = await clientOfLeader(cluster, 'stable')
-      const latest = async (isolationLevel: number) => {
-        const topics = [{ name: 'stable', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
-        const answer = await client.call(apis.listOffsets, 7, { replicaId: -1, isolationLevel, topics })
-        const found = answer.topics[0]!.partitions[0]!
-        return found.errorCode === 0 ? found.offset : kafkaErrorName(found.errorCode)
-      }
-      await eventually(waitMsMax, 'the offsets', async () => typeof (await latest(1)) === 'number')
-      assert.deepEqual([await latest(1), await latest(0)], [2, 3])
-      await client[Symbol.asyncDispose]()
+      const ends = await atLeader(cluster, { topic: 'stable', partition: 0 }, client => readEnds(client, 'stable', 0))
+      assert.deepEqual(ends, [2, 3])
       await producer.disconnect()
     })
 
@@ -168,10 +159,4 @@ for (const brokers of [1, 3]) {
       assert.equal(read.stdout, 'one\ntwo\n')
     })
   })
-}
-
-async function clientOfLeader(cluster: TestCluster, topic: string): Promise<KafkaClient> {
-  const writer = await cluster.writerOf(topic, 0)
-  const [host = '', port] = cluster.brokers[writer - 1]!.split(':')
-  return KafkaClient.connect(Number(port), host)
 }

@@ -17,6 +17,7 @@ import { Machines } from '../support/machines.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
+import { readPartition } from './cluster-readers.ts'
 
 const configExit = 78
 
@@ -150,7 +151,10 @@ describe('a cluster refuses', () => {
     const cli = new Cli(`127.0.0.1:${first.port}`)
     const typed = cli.start(['produce', 'tides', '--delivery-timeout', '15s'])
     typed.child.stdin.write('before\n')
-    await eventually(endMsMax, 'the first line', async () => (await valuesOf(first.port, 'tides')).includes('before'))
+    await eventually(endMsMax, 'the first line', async () => {
+      const { batches } = await readPartition(cluster, { topic: 'tides', partition: 0 })
+      return batches.some(({ records }) => records.some(({ value }) => String(value) === 'before'))
+    })
     await Promise.all(cluster.nodes.filter(node => node !== first).map(node => node.kill()))
     typed.child.stdin.end('after\n')
     const late = cli.start(['produce', 'tides', '-v', 'late', '--delivery-timeout', '15s'])

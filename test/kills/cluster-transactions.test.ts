@@ -9,9 +9,8 @@ import { it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Prng } from '../../src/base/prng.ts'
 import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
-import { apis } from '../../src/wire/api-keys.ts'
-import { KafkaClient } from '../support/kafka-client.ts'
-import { readCommitted } from '../support/read-committed.ts'
+import { atLeader } from '../support/at-leader.ts'
+import { readCommitted, readEnds } from '../support/read-committed.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -82,12 +81,13 @@ it(`transactions are whole, whatever dies (KILLS_SEED=${seed})`, { timeout: 240_
 
   const found = new Map<string, number[]>()
   for (const partition of partitions) {
-    await using client = await leaderOf(cluster, partition)
+    const place = { topic, partition }
     // What nobody ends any more times out.
-    await eventually(calmMsMax, `the end of all transactions in partition ${partition}`, () =>
-      isStable(client, partition),
-    )
-    for (const name of await readCommitted(client, topic, partition))
+    await eventually(calmMsMax, `the end of all transactions in partition ${partition}`, async () => {
+      const [stable, end] = await atLeader(cluster, place, client => readEnds(client, topic, partition))
+      return stable === end
+    })
+    for (const name of await atLeader(cluster, place, client => readCommitted(client, topic, partition)))
       found.set(name, [...(found.get(name) ?? []), partition])
   }
   for (const [name, outcome] of load.outcomes) {
@@ -113,21 +113,4 @@ async function disturb(cluster: TestCluster, prng: Prng): Promise<void> {
   await cluster.kill(...dying)
   await sleep(prng.between(100, 1_500))
   await cluster.restart(...dying)
-}
-
-async function leaderOf(cluster: TestCluster, partition: number): Promise<KafkaClient> {
-  const [host = '', port] = cluster.brokers[(await cluster.writerOf(topic, partition)) - 1]!.split(':')
-  return KafkaClient.connect(Number(port), host)
-}
-
-/** Whether readers of committed records get as far as all others. */
-async function isStable(client: KafkaClient, partitionIndex: number): Promise<boolean> {
-  const ends = [0, 1].map(async isolationLevel => {
-    const topics = [{ name: topic, partitions: [{ partitionIndex, timestamp: -1 }] }]
-    const answer = await client.call(apis.listOffsets, 7, { replicaId: -1, isolationLevel, topics })
-    const { errorCode, offset } = answer.topics[0]!.partitions[0]!
-    return errorCode === 0 ? offset : -1
-  })
-  const [all, stable] = await Promise.all(ends)
-  return all === stable && all !== -1
 }

@@ -17,7 +17,7 @@ import { listOffsetsTimes } from '../../src/wire/messages/list-offsets.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { withoutKcat } from '../support/kcat.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { within } from '../support/waiting.ts'
+import { eventually, within } from '../support/waiting.ts'
 import { Clients, topicNames, topics } from './clients.ts'
 import { Fleet } from './fleet.ts'
 import { Operator } from './operator.ts'
@@ -108,6 +108,10 @@ async function change(fleet: Fleet, operator: Operator, prng: Prng): Promise<voi
 }
 
 async function isTiered(fleet: Fleet): Promise<boolean> {
-  await using client = await KafkaClient.connect((await fleet.leaderOf('tiered', 1)).port)
-  return (await client.listOffset('tiered', 1, listOffsetsTimes.earliestLocal, 8)) > 0
+  const earliestLocal = async () => {
+    await using client = await KafkaClient.connect((await fleet.leaderOf('tiered', 1)).port)
+    return await client.listOffset('tiered', 1, listOffsetsTimes.earliestLocal, 8)
+  }
+  // The balancer may move the leader meanwhile.
+  return (await eventually(endMsMax, 'the earliest local offset', () => earliestLocal().catch(() => null))) > 0
 }

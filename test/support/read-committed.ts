@@ -29,6 +29,18 @@ export async function readCommitted(client: KafkaClient, topic: string, partitio
   }
 }
 
+/** The last stable offset, and then the high watermark. */
+export async function readEnds(client: KafkaClient, topic: string, partitionIndex: number): Promise<number[]> {
+  const ends = [1, 0].map(async isolationLevel => {
+    const topics = [{ name: topic, partitions: [{ partitionIndex, timestamp: -1 }] }]
+    const answer = await client.call(apis.listOffsets, 7, { replicaId: -1, isolationLevel, topics })
+    const { errorCode, offset } = answer.topics[0]!.partitions[0]!
+    if (errorCode !== 0) throw new Error(`end of ${topic}-${partitionIndex}: ${kafkaErrorName(errorCode)}`)
+    return offset
+  })
+  return await Promise.all(ends)
+}
+
 const textOf = ({ value }: { readonly value: Buffer | null }) => String(value)
 
 function withoutAborted(
