@@ -37,12 +37,12 @@ suite() {
   return $status
 }
 
-# begin NAME MINUTES COMMAND...: starts a suite at a low priority, so that it uses the CPU time that other suites leave while they
-# wait for brokers and clients. Only for suites in simulated time, which a slow machine cannot fail. `finish` collects them.
+# begin NAME MINUTES COMMAND...: starts a suite beside those that follow, to use the CPU time that they leave while they wait for
+# brokers and clients. `finish` collects them.
 begin() {
   local name=$1 minutes=$2
   shift 2
-  nice -n 10 timeout --kill-after=10s "${minutes}m" "$@" </dev/null >"$said/$name" 2>&1 &
+  timeout --kill-after=10s "${minutes}m" "$@" </dev/null >"$said/$name" 2>&1 &
   begun+=("$! $name $minutes")
 }
 
