@@ -12,11 +12,13 @@ import { Callers } from './http/callers.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
 import { HttpServer } from './http/server.ts'
-import { isWritePath, WriteService } from './http/writes/service.ts'
+import { WriteService } from './http/writes/service.ts'
+import { WriteTable } from './http/writes/table.ts'
 import { recoveryOnly } from './kafka/dispatch.ts'
 import { KafkaDoors } from './kafka/listeners.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
 import { defaultLimits } from './net/connection-limits.ts'
+import { Waits } from './net/waits.ts'
 import type { NodeTls } from './open-tls.ts'
 import { ownAddress } from './settings/cluster-settings.ts'
 import type { DoorPort } from './settings/settings.ts'
@@ -70,7 +72,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpServ
       port,
       hosts: new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames]),
       writePolicy: settings.httpWrites,
-      isWritePath,
+      writePaths: writeTable,
       health,
       tls: tls.main,
       clock: nodeClock,
@@ -118,19 +120,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   const doors = { kafka: kafka.address, text: addressOf(text), http: addressOf(http), more: kafka.more }
   let loopDelay: LoopDelay | null = null
   if (http !== null) {
-    const callers = new Callers(authenticator, settings.tls)
-    const { startedAtMs } = startup
-    const writes = new WriteService({
-      broker,
-      pass: host.pass,
-      callers,
-      limits: kafka.sharedLimits,
-      onAdmitted: socket => http.admit(socket),
-      clock: nodeClock,
-      onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend(), error, path)),
-    })
-    opened.defer(() => writes.close(graceMsMax))
-    loopDelay = serveRoutes(http, { doors, connections: { kafka, text, http }, backend, callers, writes, startedAtMs })
+    loopDelay = serveRoutes(startup, parts, { doors, kafka, text, http })
     opened.defer(() => loopDelay?.close())
   }
   const admit = () => {
@@ -188,22 +178,20 @@ async function openOptional<T>(
   }
 }
 
-interface RouteParts {
+interface OpenDoors {
   readonly doors: Doors
-  readonly connections: {
-    readonly kafka: KafkaDoors
-    readonly text: CountedDoor | null
-    readonly http: CountedDoor
-  }
-  readonly backend: () => Backend
-  readonly callers: Callers
-  readonly writes: WriteService
-  readonly startedAtMs: number
+  readonly kafka: KafkaDoors
+  readonly text: CountedDoor | null
+  readonly http: HttpServer
 }
 
+const loadRoutes = () => import('./http/routes/all.ts')
+const writeTable = new WriteTable(loadRoutes)
+
 /** From now on HTTP answers more than health. Its routes are loaded by the first request for one. */
-function serveRoutes(http: HttpServer, parts: RouteParts): LoopDelay {
-  const { doors, connections, backend, callers, writes, startedAtMs } = parts
+function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text, http }: OpenDoors): LoopDelay {
+  const { settings, host, onFatal, opened, startedAtMs } = startup
+  const { backend, authenticator } = parts
   const loopDelay = new LoopDelay(nodeClock)
   const subject = {
     broker: () => backend().broker,
@@ -212,15 +200,29 @@ function serveRoutes(http: HttpServer, parts: RouteParts): LoopDelay {
     version: version(),
     startedAtMs,
     doors: () => doorTexts(doors),
-    connections: () => connectionsOf(connections),
-    requestBytes: () => connections.kafka.requestBytes,
+    connections: () => connectionsOf({ kafka, text, http }),
+    requestBytes: () => kafka.requestBytes,
     loopDelayMs: loopDelay.ms,
   }
+  const callers = new Callers(authenticator, settings.tls)
+  const waits = new Waits()
+  const writes = new WriteService({
+    table: writeTable,
+    subject,
+    waits,
+    pass: host.pass,
+    callers,
+    limits: kafka.sharedLimits,
+    onAdmitted: socket => http.admit(socket),
+    clock: nodeClock,
+    onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend(), error, path)),
+  })
+  opened.defer(() => writes.close(graceMsMax))
   const build = async () => {
     await loadInSteps('fastify', import.meta.filename)
-    const { buildApp } = await import('./http/app.ts')
+    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), loadRoutes()])
     const onFault = (error: unknown, path: string) => reportFault(backend(), error, path)
-    return buildApp({ subject, callerOf: request => callers.of(request), pace: http.pace, onFault })
+    return buildApp({ subject, reads, waits, callerOf: request => callers.of(request), pace: http.pace, onFault })
   }
   http.serve(build, callers, writes)
   return loopDelay

@@ -9,7 +9,6 @@ import { type Problem, problemStatus } from './problem.ts'
 const http = process.getBuiltinModule('node:http')
 
 export const methods = 'GET, HEAD, OPTIONS'
-export const writeMethods = 'POST, OPTIONS'
 
 /** What is left of the request is not read: the connection ends with the answer. */
 export function refuse(request: IncomingMessage, response: ServerResponse, refusal: Problem, allow = methods): void {

@@ -5,22 +5,29 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type FastifyReply, type FastifyRequest, fastify } from 'fastify'
-import { clusterResource } from '../../broker/access/api-permissions.ts'
+import { type AccessRule, clusterResource, type OpenRule } from '../../broker/access/api-permissions.ts'
 import { sleep } from '../../io/clock.ts'
 import { withRealTicks } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
+import type { Waits } from '../net/waits.ts'
 import { headersOf } from './answer.ts'
-import { apiRoutes, type Route, type RouteRequest, routeRules } from './api.ts'
+import { apiRoutes, type Route, routeRules } from './api.ts'
 import { packed, takesGzip } from './gzip.ts'
 import { MetricsPage } from './metrics-page.ts'
 import type { Pace } from './pace.ts'
 import { HttpProblem, type Problem, problem, problemStatus } from './problem.ts'
+import { type ReadCall, type ReadRoutes, Streamed } from './read-route.ts'
+import { Streams } from './streams.ts'
 import { type Subject, seenBy } from './subject.ts'
 
 export type App = (request: IncomingMessage, response: ServerResponse) => void
 
 export interface AppOptions {
   readonly subject: Subject
+  /** Besides those of `api.ts`. */
+  readonly reads: ReadRoutes
+  /** Stopped when the node stops. */
+  readonly waits: Waits
   /** Who asks. */
   readonly callerOf: (request: IncomingMessage) => Promise<Caller>
   /** Charged for long answers. */
@@ -41,7 +48,7 @@ export function buildApp(options: AppOptions): Promise<App> {
   return withRealTicks(() => startFastify(options))
 }
 
-async function startFastify({ subject, callerOf, pace, onFault }: AppOptions): Promise<App> {
+async function startFastify({ subject, reads, waits, callerOf, pace, onFault }: AppOptions): Promise<App> {
   const onError = (error: unknown, request: FastifyRequest, reply: FastifyReply) => {
     const answer = problemOf(error)
     if (answer.code === 'FAILED') onFault(error, pathOf(request.url))
@@ -71,11 +78,28 @@ async function startFastify({ subject, callerOf, pace, onFault }: AppOptions): P
     refuse(reply, problem('UNKNOWN_PATH', `there is nothing at ${pathOf(request.url)}`, 'see docs/http.md')),
   )
   app.setErrorHandler(onError)
-  for (const [path, route] of Object.entries(apiRoutes) as [keyof typeof apiRoutes, Route][]) {
-    app.get(path, async ({ raw, params, query }) => {
+  const streams = new Streams()
+  for (const [path, { rule, run }] of Object.entries({ ...basicRoutes, ...reads })) {
+    app.get(path, async ({ raw, params, query }, reply) => {
       const caller = await callerOf(raw)
-      refuseStrangers(subject, caller, path)
-      return withinQuota(subject, caller, () => route(seenBy(subject, caller), { params, query } as RouteRequest))
+      refuseStrangers(subject, caller, path, rule)
+      const seen = seenBy(subject, caller)
+      const wait = new RequestWait(waits, raw)
+      try {
+        const call = { params, query, signal: () => wait.signal } as ReadCall
+        const result = await withinQuota(subject, caller, () => run(seen, call))
+        if (!(result instanceof Streamed)) return result
+        streams.requireRoom()
+        reply.hijack()
+        const beforeChunk = async () => {
+          await seen.gateway().quiet(['request_percentage', 'consumer_byte_rate'])
+        }
+        return await streams.send(raw, reply.raw, result, { signal: wait.signal, beforeChunk }).catch(error => {
+          if (!(error instanceof HttpProblem)) onFault(error, path)
+        })
+      } finally {
+        wait.end()
+      }
     })
   }
   app.get('/', async () => ({
@@ -84,7 +108,7 @@ async function startFastify({ subject, callerOf, pace, onFault }: AppOptions): P
   const metrics = new MetricsPage(subject)
   app.get('/metrics', async ({ raw, headers }, reply) => {
     const caller = await callerOf(raw)
-    refuseStrangers(subject, caller, '/metrics')
+    refuseStrangers(subject, caller, '/metrics', routeRules['/metrics'])
     const form = takesGzip(headers['accept-encoding']) ? 'gzip' : 'text'
     const page = await withinQuota(subject, caller, () => metrics.as(form))
     reply.type(metrics.contentType)
@@ -94,17 +118,54 @@ async function startFastify({ subject, callerOf, pace, onFault }: AppOptions): P
   return (request, response) => app.routing(request, response)
 }
 
+const basicRoutes: ReadRoutes = Object.fromEntries(
+  (Object.entries(apiRoutes) as [keyof typeof apiRoutes, Route][]).map(([path, run]) => [
+    path,
+    { rule: routeRules[path], run },
+  ]),
+)
+
+/** The signal of one request. Most routes never ask for it. */
+class RequestWait {
+  readonly #waits: Waits
+  readonly #request: IncomingMessage
+  #wait: AbortController | null = null
+  readonly #abort = () => this.#wait?.abort()
+
+  constructor(waits: Waits, request: IncomingMessage) {
+    this.#waits = waits
+    this.#request = request
+  }
+
+  get signal(): AbortSignal {
+    if (this.#wait === null) {
+      this.#wait = this.#waits.begin()
+      if (!this.#request.socket.writable) this.#abort()
+      this.#request.socket.on('close', this.#abort)
+    }
+    return this.#wait.signal
+  }
+
+  /** Also ends what the route has left running. */
+  end(): void {
+    if (this.#wait === null) return
+    this.#abort()
+    this.#waits.end(this.#wait)
+    this.#request.socket.off('close', this.#abort)
+  }
+}
+
 function refuseStrangers(
   { broker }: Subject,
   { principal, alias, clientHost }: Caller,
-  path: keyof typeof routeRules,
+  path: string,
+  rule: AccessRule | OpenRule,
 ): void {
-  const rule = routeRules[path]
   if ('open' in rule || broker().door(principal, clientHost, alias).refusal(rule, clusterResource) === null) return
   throw new HttpProblem(
     'NOT_ALLOWED',
     `${principal} is not authorised for ${path}`,
-    'it needs an ACL that allows DESCRIBE on the cluster',
+    `it needs an ACL that allows ${rule.operation.toUpperCase()} on the cluster`,
   )
 }
 

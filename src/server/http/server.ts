@@ -22,7 +22,7 @@ import type { HttpWrites } from '../settings/settings.ts'
 import { isCertifiedAs } from '../tls/advertised-host.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeFault, serverOptions } from '../tls/handshake.ts'
-import { answer, hasBody, methods, refuse, refuseRaw, writeMethods } from './answer.ts'
+import { answer, hasBody, methods, refuse, refuseRaw } from './answer.ts'
 import type { App } from './app.ts'
 import { type Callers, certificateOn } from './callers.ts'
 import type { Health } from './health.ts'
@@ -48,7 +48,26 @@ export interface HttpOptions {
   /** `--http-writes`; `local` when left out. */
   readonly writePolicy?: HttpWrites | undefined
   /** The paths that `Writes` will serve. They are known before, so that a starting node asks their clients to retry. */
-  readonly isWritePath?: (path: string) => boolean
+  readonly writePaths?: WritePaths
+  readonly pages?: Pages
+}
+
+export interface WritePaths {
+  /** Null for a request that `App` answers. */
+  at(method: string, path: string): WritePath | null | Promise<WritePath | null>
+}
+
+export interface WritePath {
+  /** The methods that the path has. */
+  readonly allow: string
+  /** Null if the request's method is not one of them. */
+  readonly kind: 'queue' | 'change' | 'preview' | null
+}
+
+/** The console's files. They hold no data, so they need no login, and a node that is not ready serves them too. */
+export interface Pages {
+  wants(request: IncomingMessage, path: string): boolean
+  serve(request: IncomingMessage, response: ServerResponse, path: string): void
 }
 
 /** The routes that change something. They get only requests that `WriteGuard` has let pass, and have limits of their own. */
@@ -273,11 +292,17 @@ export class HttpServer {
     if (!this.#mayAnswer(request, response)) return
     const asked = takeTarget(request)
     const path = pathOf(request)
-    if (!('refusal' in asked) && this.#options.isWritePath?.(path) === true) {
-      this.#onWrite(request, response, asked, path)
-      return
+    const found = 'refusal' in asked ? null : (this.#options.writePaths?.at(request.method ?? '', path) ?? null)
+    const dispatch = (write: WritePath | null) => {
+      if (write === null || 'refusal' in asked) this.#onRead(request, response, asked)
+      else this.#onWrite(request, response, asked, write)
     }
-    const isHealth = healthPaths.has(path)
+    if (found instanceof Promise) found.then(dispatch, error => this.#notLoaded(request, response, error))
+    else dispatch(found)
+  }
+
+  #onRead(request: IncomingMessage, response: ServerResponse, asked: ReturnType<typeof takeTarget>): void {
+    const isHealth = healthPaths.has(pathOf(request))
     const pace = isHealth ? this.#healthPace : this.pace
     const go = () => {
       // Its client may be gone by now.
@@ -289,23 +314,23 @@ export class HttpServer {
   }
 
   /** Only what is refused here is paced. */
-  #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, path: string): void {
-    const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked)
+  #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, write: WritePath): void {
+    const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked, write)
     if (refusal === null) {
-      this.#writes?.serve(request, response, path)
+      this.#writes?.serve(request, response, pathOf(request))
       return
     }
     const go = () => {
       const isOptions = request.method === 'OPTIONS' && refusal.code === 'METHOD_NOT_ALLOWED' && !hasBody(request)
-      if (isOptions) response.writeHead(204, { allow: writeMethods }).end()
-      else refuse(request, response, refusal, writeMethods)
+      if (isOptions) response.writeHead(204, { allow: write.allow }).end()
+      else refuse(request, response, refusal, write.allow)
     }
     this.pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
 
-  #writeRefusal(request: IncomingMessage, asked: Asked): Problem | null {
-    const { method } = request
-    if (method !== 'POST') return problem('METHOD_NOT_ALLOWED', `${method} is not served here`, 'send a POST')
+  #writeRefusal(request: IncomingMessage, asked: Asked, { kind, allow }: WritePath): Problem | null {
+    if (kind === null)
+      return problem('METHOD_NOT_ALLOWED', `${request.method} is not served here`, `send one of ${allow}`)
     if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
     return this.#guard.refusalOf(this.#guarded(request, asked))
   }
@@ -315,10 +340,12 @@ export class HttpServer {
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
+    const { pages } = this.#options
     const refusal = this.#refusalOf(request, asked)
     if (refusal !== null) refuse(request, response, refusal)
     else if (request.method === 'OPTIONS') response.writeHead(204, { allow: methods }).end()
     else if (isHealth) this.#answerHealth(request, response)
+    else if (pages?.wants(request, pathOf(request))) pages.serve(request, response, pathOf(request))
     else this.#route(request, response)
   }
 
@@ -425,12 +452,16 @@ export class HttpServer {
       app => app(request, response),
       error => {
         this.#app = null
-        // As after an update under a running program.
-        const what = 'the routes of HTTP could not be loaded; if the program was replaced since it started, restart it'
-        this.#options.log.error('http', { cause: String(error) }, what)
-        refuse(request, response, problem('FAILED', 'the request failed on the broker', "see the broker's log"))
+        this.#notLoaded(request, response, error)
       },
     )
+  }
+
+  /** As after an update under a running program. */
+  #notLoaded(request: IncomingMessage, response: ServerResponse, error: unknown): void {
+    const what = 'the routes of HTTP could not be loaded; if the program was replaced since it started, restart it'
+    this.#options.log.error('http', { cause: String(error) }, what)
+    refuse(request, response, problem('FAILED', 'the request failed on the broker', "see the broker's log"))
   }
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {

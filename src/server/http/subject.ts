@@ -2,6 +2,7 @@
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Broker } from '../../broker/broker.ts'
+import type { Door } from '../../broker/gateway/gateway.ts'
 import type { Overview } from '../../broker/gateway/overview.ts'
 import type { Queues } from '../../broker/queues/api.ts'
 import type { Engine } from '../../engine/engine.ts'
@@ -33,15 +34,22 @@ export interface DoorTexts {
 
 /** The node as one caller may see it. */
 export interface Seen extends Subject {
+  readonly caller: Caller
+  /** The broker under the caller's ACLs and quotas. */
+  readonly gateway: () => Door
   readonly see: () => Overview
   readonly queues: () => Queues
 }
 
-export function seenBy(subject: Subject, { principal, alias, clientHost }: Caller): Seen {
+export function seenBy(subject: Subject, caller: Caller): Seen {
+  const { principal, alias, clientHost } = caller
+  const gateway = () => subject.broker().door(principal, clientHost, alias)
   return {
     ...subject,
+    caller,
+    gateway,
     see: () => subject.broker().overview(principal, clientHost, alias),
-    queues: () => subject.broker().door(principal, clientHost, alias).queues,
+    queues: () => gateway().queues,
   }
 }
 

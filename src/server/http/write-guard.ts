@@ -9,6 +9,7 @@ import type { IncomingMessage } from 'node:http'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 import { bodyBytesMax } from '../../wire/json-bytes.ts'
 import type { HttpWrites } from '../settings/settings.ts'
+import { hasBody } from './answer.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
 import { type Problem, problem } from './problem.ts'
 
@@ -83,7 +84,10 @@ const isLocalName = (name: string) => isLoopback(name) || name === '[::1]' || na
 /** Empty for the origin `null` of a sandboxed page or a file. */
 const authorityOf = (origin: string) => /^https?:\/\/([^/?#@]+)$/.exec(origin.toLowerCase())?.[1] ?? ''
 
-function bodyRefusal({ headers }: IncomingMessage): Problem | null {
+function bodyRefusal(request: IncomingMessage): Problem | null {
+  const { headers, method } = request
+  // A foreign page cannot send a DELETE without a preflight, whatever its type.
+  if (method === 'DELETE' && !hasBody(request)) return null
   if (!/^application\/json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i.test(headers['content-type'] ?? '')) return notJson
   if ((headers['content-encoding'] ?? 'identity').toLowerCase() !== 'identity') return compressed
   return Number(headers['content-length'] ?? 0) > bodyBytesMax ? bodyTooLarge : null

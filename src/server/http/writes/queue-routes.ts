@@ -3,15 +3,19 @@ import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
 import { type Acknowledgement, acknowledgementTypes, type TakenRecord } from '../../../broker/queues/api.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
-import { problemOf, type Reply, refusedReply, type WriteCall, type WriteRoute } from './route.ts'
+import { problemOf, type Reply, refusedReply, type WriteCall, type WriteRoutes } from './route.ts'
 
-export const queueRoutes: Readonly<Record<string, WriteRoute>> = {
-  '/api/v1/topics/:name/records': { quotas: ['request_percentage', 'producer_byte_rate'], run: produce },
-  '/api/v1/groups/:name/take': { quotas: ['request_percentage', 'consumer_byte_rate'], run: take },
-  '/api/v1/groups/:name/acknowledge': { quotas: ['request_percentage'], run: acknowledge },
-  '/api/v1/groups/:name/setup': { quotas: ['request_percentage'], run: setUp },
-  '/api/v1/groups/:name/info': { quotas: ['request_percentage'], run: info },
-  '/api/v1/groups/:name/retry': { quotas: ['request_percentage'], run: retry },
+export const queueRoutes: WriteRoutes = {
+  'POST /api/v1/topics/:name/records': {
+    action: 'produce',
+    quotas: ['request_percentage', 'producer_byte_rate'],
+    run: produce,
+  },
+  'POST /api/v1/groups/:name/take': { action: null, quotas: ['request_percentage', 'consumer_byte_rate'], run: take },
+  'POST /api/v1/groups/:name/acknowledge': { action: null, quotas: ['request_percentage'], run: acknowledge },
+  'POST /api/v1/groups/:name/setup': { action: 'set up queue', quotas: ['request_percentage'], run: setUp },
+  'POST /api/v1/groups/:name/info': { action: null, quotas: ['request_percentage'], run: info },
+  'POST /api/v1/groups/:name/retry': { action: 'retry dead letters', quotas: ['request_percentage'], run: retry },
 }
 
 const recordsMax = 10_000

@@ -1,9 +1,16 @@
-/** A route that changes something: a POST with a JSON body, which has passed the guard and is authenticated. */
+/** A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body, which has passed the guard and is authenticated. */
 import type { Door, Refused, SharedQuota } from '../../../broker/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
 import { type Problem, type ProblemCode, problem, problemStatus } from '../problem.ts'
+import type { PathParams } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+
+/** By method and path, as in `DELETE /api/v1/topics/:name`. */
+export type WriteRoutes = Readonly<Record<string, WriteRoute>>
 
 export interface WriteRoute {
+  /** What the log calls it, as in `delete topic`. Null for a route that is not logged: a preview, or the daily work on a queue. */
+  readonly action: string | null
   /** The quotas that the client waits for before the route runs. */
   readonly quotas: readonly SharedQuota[]
   /** May throw `HttpProblem`. */
@@ -15,6 +22,9 @@ export interface WriteCall {
   readonly gateway: Door
   /** The topic or group in the path. */
   readonly name: string
+  readonly params: PathParams
+  /** The node as the client may see it. */
+  readonly seen: () => Seen
   readonly body: unknown
   readonly bodyBytes: number
   /** How many bytes of records the response may have. */
@@ -26,6 +36,8 @@ export interface WriteCall {
 export interface Reply {
   readonly status: number
   readonly body: object
+  /** What the log says besides the action, the user and the path: names and counts, never values or passwords. */
+  readonly logged?: Readonly<Record<string, string | number | boolean | null | readonly (string | number)[]>>
   /** Called if the response could not be sent. */
   readonly onUnsent?: () => void
 }

@@ -6,25 +6,28 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Broker } from '../../../broker/broker.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { CallerGateways } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
-import { Waits } from '../../net/waits.ts'
+import type { Waits } from '../../net/waits.ts'
 import { answer, refuse } from '../answer.ts'
 import type { Callers } from '../callers.ts'
 import { HttpProblem, problem } from '../problem.ts'
+import type { PathParams } from '../read-route.ts'
 import type { Writes } from '../server.ts'
+import { type Subject, seenBy } from '../subject.ts'
 import { Body } from './body.ts'
-import { queueRoutes } from './queue-routes.ts'
 import type { Reply, WriteRoute } from './route.ts'
+import type { FoundRoute, WriteTable } from './table.ts'
 
 export interface WriteServiceParts {
-  /** Asked for with each request: an embedded broker may be replaced. */
-  readonly broker: () => Broker
+  readonly table: WriteTable
+  readonly subject: Subject
+  /** Shared with the routes that read. */
+  readonly waits: Waits
   /** Runs work when the broker is not being replaced. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
   readonly callers: Callers
@@ -37,35 +40,24 @@ export interface WriteServiceParts {
 
 const quotaWaitMsMax = 5_000
 const responseBytesMax = 1 << 20
-const pathPattern = /^(\/api\/v1\/\w+)\/([^/]+)(\/\w+)$/
-
-export const isWritePath = (path: string): boolean => routeAt(path) !== null
-
-function routeAt(path: string): { route: WriteRoute; pattern: string; name: string } | null {
-  const match = pathPattern.exec(path)
-  const pattern = `${match?.[1]}/:name${match?.[3]}`
-  const route = queueRoutes[pattern]
-  return route === undefined ? null : { route, pattern, name: match?.[2] as string }
-}
 
 export class WriteService implements Writes {
   readonly #parts: WriteServiceParts
   readonly #gateways = new CallerGateways()
   readonly #admitted = new WeakSet<Socket>()
   readonly #inFlight = new Set<Promise<void>>()
-  readonly #waits = new Waits()
 
   constructor(parts: WriteServiceParts) {
     this.#parts = parts
   }
 
   serve(request: IncomingMessage, response: ServerResponse, path: string): void {
-    const { route, pattern, name } = routeAt(path) as NonNullable<ReturnType<typeof routeAt>>
+    const found = this.#parts.table.find(request.method ?? '', path) as FoundRoute
     // A connection is silent while its request waits. Only one that does not take its response has stalled.
     response.on('timeout', () => response.headersSent && request.socket.destroy())
-    const serving = this.#serve(request, response, route, name)
+    const serving = this.#serve(request, response, found)
       .catch(error => {
-        if (!(error instanceof HttpProblem)) this.#parts.onFault(error, pattern)
+        if (!(error instanceof HttpProblem)) this.#parts.onFault(error, found.key)
         if (!response.headersSent) refuse(request, response, error instanceof HttpProblem ? error.problem : failed)
       })
       .then(() => void this.#inFlight.delete(serving))
@@ -74,7 +66,7 @@ export class WriteService implements Writes {
 
   /** Ends the waits for records. */
   stop(): void {
-    this.#waits.stop()
+    this.#parts.waits.stop()
   }
 
   /** Gives the requests in flight `graceMs` to finish. */
@@ -83,10 +75,11 @@ export class WriteService implements Writes {
     await within(this.#parts.clock, graceMs, Promise.all(this.#inFlight))
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, route: WriteRoute, encoded: string): Promise<void> {
-    const { callers, limits, pass, broker } = this.#parts
+  async #serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): Promise<void> {
+    const { callers, limits, pass, subject } = this.#parts
+    const { route } = found
     const caller = await callers.of(request)
-    const name = decodedName(encoded)
+    const params = decoded(found.params)
     if (request.socket.destroyed) return
     this.#admit(request.socket)
     const owedMs = this.#owedMs(caller, route)
@@ -97,11 +90,13 @@ export class WriteService implements Writes {
     try {
       if (!(await body.read())) return
       const reply = await pass(() => {
-        const gateway = this.#gateways.of(broker(), caller)
+        const gateway = this.#gateways.of(subject.broker(), caller)
         return gateway.timed(() =>
           route.run({
             gateway,
-            name,
+            name: params.name,
+            params,
+            seen: () => seenBy(subject, caller),
             body: body.parse(),
             bodyBytes: body.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
@@ -132,7 +127,7 @@ export class WriteService implements Writes {
   }
 
   #owedMs(caller: Caller, { quotas }: WriteRoute): number {
-    const owedMs = this.#gateways.of(this.#parts.broker(), caller).owedMs(quotas)
+    const owedMs = this.#gateways.of(this.#parts.subject.broker(), caller).owedMs(quotas)
     if (owedMs <= quotaWaitMsMax) return owedMs
     const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
@@ -140,12 +135,12 @@ export class WriteService implements Writes {
 
   /** Adds to `ends` what is to be done when the request is over. */
   #signalOf(socket: Socket, ends: (() => void)[]): AbortSignal {
-    const wait = this.#waits.begin()
+    const wait = this.#parts.waits.begin()
     const abort = () => wait.abort()
     if (!socket.writable) abort()
     socket.on('close', abort)
     ends.push(() => {
-      this.#waits.end(wait)
+      this.#parts.waits.end(wait)
       socket.off('close', abort)
     })
     return wait.signal
@@ -174,9 +169,11 @@ export class WriteService implements Writes {
   }
 }
 
-function decodedName(encoded: string): string {
+function decoded(encoded: FoundRoute['params']): PathParams {
   try {
-    return decodeURIComponent(encoded)
+    const params: { name: string } & Record<string, string> = { name: '' }
+    for (const name in encoded) params[name] = decodeURIComponent(encoded[name] as string)
+    return params
   } catch {
     throw new HttpProblem('BAD_REQUEST', 'the name in the path is not percent-encoded UTF-8', 'see docs/http.md')
   }
