@@ -35,6 +35,7 @@ import type { SentRope } from '../wire/records-in-file.ts'
 import { AclAccess } from './access/acl-authorizer.ts'
 import { type Access, allowAll } from './access/api-permissions.ts'
 import { ClientQuotas } from './access/client-quotas.ts'
+import { Activity } from './activity/activity.ts'
 import { ClusterRouting } from './gateway/cluster-routing.ts'
 import { Door, type DoorParts } from './gateway/gateway.ts'
 import { factsHandler } from './gateway/leader-offsets.ts'
@@ -265,6 +266,7 @@ export class Broker implements AsyncDisposable {
   /** Null without other nodes, or without an object store. */
   readonly zones: Zones | null
   readonly queues: NodeQueues
+  readonly activity: Activity
   readonly #handlers: ReadonlyMap<number, Handler>
   /** Of requests that no rule stops: of other nodes, and of the program that has this broker inside. */
   readonly #parts: DoorParts & OverviewParts
@@ -372,6 +374,7 @@ export class Broker implements AsyncDisposable {
       storage.readElsewhere?.(new CopiesElsewhere({ forwarder, storage, clock }))
       this.#takes = new TakeServer({ storage, clock, groups, forwarder, door: this.#cursorDoor(local) })
     }
+    this.activity = new Activity({ ...this.#parts, onFault: error => this.#parts.onFault(error, 'activity') })
     const forTools = [
       giveUpHandler,
       changeNodeHandler,
@@ -394,6 +397,7 @@ export class Broker implements AsyncDisposable {
       ...repairHandlers(storage.integrity),
       uploadOrderHandler(() => storage.archive?.uploader),
       nodeHealthHandler(storage),
+      ...this.activity.peerHandlers,
       factsHandler(storage, this.#recordTimes),
       viewGroupHandler(this.ownOverview()),
     ]
@@ -453,6 +457,7 @@ export class Broker implements AsyncDisposable {
 
   /** Answers what waits for something that will not come any more; what still comes is refused or fails. */
   async close(): Promise<void> {
+    this.activity.stop()
     await this.handOver()
     await this.queues.close()
     this.zones?.close()

@@ -28,6 +28,8 @@ export interface EngineFigures {
     readonly hitBytes: number
     readonly misses: number
     readonly missBytes: number
+    /** Read from other nodes or the object store. */
+    readonly remoteBytes: number
   }
   /** What log compaction took away. */
   readonly compacted: CompactionCounts

@@ -138,7 +138,7 @@ export class LogStore {
   /** What was appended since the start. */
   readonly appended = { records: 0, bytes: 0 }
   /** What readers got out of memory, and out of segment files. */
-  readonly reads = { hits: 0, hitBytes: 0, misses: 0, missBytes: 0 }
+  readonly reads = { hits: 0, hitBytes: 0, misses: 0, missBytes: 0, remoteBytes: 0 }
   /** Runs when all that a group of the journal made durable has been told to those who wrote it. */
   onCommitted: (() => void) | null = null
   /** Stretches of the journal that are lost and of which nobody can say what was in them. */

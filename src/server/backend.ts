@@ -18,6 +18,7 @@ import type { ArchiveEvent } from '../engine/tiering/parts.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
+import { version } from '../platform/version.ts'
 import { changedOptions } from './changed-options.ts'
 import type { ClusterPlace, PeerLinks } from './cluster.ts'
 import { EventLog } from './logging/event-log.ts'
@@ -105,7 +106,13 @@ export class Backend implements AsyncDisposable {
     this.#log.info(isCurrent ? { topics: this.engine.topics().length } : {}, 'registered with the cluster')
     warnOfRelaxedTopics(this.#log, this.engine)
     logDynamicConfigs(this.#log, this.engine)
+    this.recordActivity()
     await this.engine.whenAllVote()
+  }
+
+  /** For the console. A member begins once its metadata is current: what it replays before that did not happen now. */
+  recordActivity(): void {
+    this.broker.activity.start(this.engine, { version, memoryBytes: () => process.memoryUsage.rss() })
   }
 
   /** Writers, coordinators and Raft's lead go to other nodes, while clients are still answered here. */

@@ -144,7 +144,7 @@ export class OpenEngine {
         ['log.dirs', host.disk === null ? resolve(settings.dataDir) : 'memory'],
         ['tidelog.store.url', storeUrl],
       ])
-    return Backend.open({
+    const backend = await Backend.open({
       io: {
         disk: this.#disk,
         clock: host.clock,
@@ -165,5 +165,7 @@ export class OpenEngine {
       ...(intercept === undefined ? {} : { intercept }),
       ...(cluster === null ? {} : { cluster, role: settings.role }),
     })
+    if (cluster === null) backend.recordActivity()
+    return backend
   }
 }

@@ -52,6 +52,12 @@ export const peerKeys = {
   countQueues: 20_100,
   retryDeadLetters: 20_101,
   queueTrouble: 20_102,
+  topicActivity: 20_120,
+  history: 20_121,
+  partitionEnds: 20_122,
+  nodeFacts: 20_123,
+  nodeEvents: 20_124,
+  storeUse: 20_125,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -62,6 +62,7 @@ export class PartitionReads {
   async #readRemote(request: ReadRequest, own: Miss | 'no replica'): Promise<ReadOutcome> {
     const { error, records, ...more } = await readRemote(this.#state, request, own)
     this.#state.traffic.bytesOut += records.length
+    this.#state.log.store.reads.remoteBytes += records.length
     return { ...this.#outcome(this.#state.isClosed ? 'UNKNOWN_TOPIC_OR_PARTITION' : error, records), ...more }
   }
 

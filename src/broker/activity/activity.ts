@@ -1,0 +1,142 @@
+/** What the nodes of a cluster have measured and observed, from any of them. Callers apply the ACLs. */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import { queues } from '../../cluster/commands.ts'
+import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Engine } from '../../engine/engine.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { type Body, zeroOf } from '../../wire/messages/schema.ts'
+import type { Handler } from '../request/handler.ts'
+import { historyApi, nodeEventsApi, nodeFactsApi, partitionEndsApi, storeUseApi, topicActivityApi } from './messages.ts'
+import type { NodeEvent } from './node-events.ts'
+import { type ProcessFacts, Recorder } from './recorder.ts'
+import { sumTraffic } from './ring.ts'
+
+export interface ActivityParts {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly groups: GroupCoordinator
+  /** Null on a standalone node. */
+  readonly forwarder: Forwarder | null
+  readonly onFault: (error: unknown) => void
+}
+
+/** Rates are of the last 10 to 20 seconds, and null if a node that is up has not reported its own. */
+export interface TopicActivity {
+  readonly recordsInPerSecond: number | null
+  readonly bytesInPerSecond: number | null
+  readonly bytesOutPerSecond: number | null
+  /** Null where no record is known. After a restart, the newest record's timestamp. */
+  readonly lastWriteMs: number | null
+}
+
+export type Reply<A extends Api> = Omit<Body<A['response']>, 'errorCode'>
+
+type Responder<A extends Api> = (recorder: Recorder, request: Body<A['request']>) => Reply<A> | Promise<Reply<A>>
+
+const responder = <A extends Api>(api: A, respond: Responder<A>) => [api, respond as unknown as Responder<Api>] as const
+
+const responders = new Map<Api, Responder<Api>>([
+  responder(topicActivityApi, (recorder, { topicIds }) => recorder.topicActivity(topicIds)),
+  responder(historyApi, (recorder, request) => recorder.history(request)),
+  responder(partitionEndsApi, (recorder, { partitions }) => recorder.partitionEnds(partitions)),
+  responder(nodeFactsApi, recorder => recorder.nodeFacts()),
+  responder(nodeEventsApi, recorder => recorder.nodeEvents()),
+  responder(storeUseApi, recorder => recorder.storeUse()),
+])
+
+const waitMs = 1_000
+
+export class Activity {
+  readonly #parts: ActivityParts
+  #running: { readonly engine: Engine; readonly recorder: Recorder } | null = null
+  #isStopped = false
+
+  constructor(parts: ActivityParts) {
+    this.#parts = parts
+  }
+
+  /** Until then, and in a broker that never calls this, nothing is known. */
+  start(engine: Engine, facts: ProcessFacts): void {
+    if (this.#isStopped || this.#running !== null) return
+    const recorder = new Recorder({
+      ...this.#parts,
+      engine,
+      facts,
+      askEnds: async (leader, partitions) => (await this.ask(leader, partitionEndsApi, { partitions }))?.ends ?? null,
+    })
+    this.#running = { engine, recorder }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#running?.recorder.stop()
+    this.#running = null
+  }
+
+  get peerHandlers(): Handler[] {
+    return Array.from(responders, ([api, respond]) => {
+      const failure = (errorCode: number) => ({ ...(zeroOf(api.response.body) as object), errorCode })
+      const handle = async (request: never) => {
+        const recorder = this.#running?.recorder
+        if (recorder === undefined) return failure(kafkaErrors.BROKER_NOT_AVAILABLE)
+        return { errorCode: kafkaErrors.NONE, ...(await respond(recorder, request)) }
+      }
+      return { api, handle, failed: (_request, error) => failure(kafkaErrors[error]) } as Handler
+    })
+  }
+
+  /** What this node has seen happen to the nodes; the oldest first. */
+  get events(): readonly NodeEvent[] {
+    return this.#running?.recorder.nodeEvents().events ?? []
+  }
+
+  /** The other nodes that are up, connected, and newer than release c701309. */
+  peers(): NodeId[] {
+    const node = this.#running?.engine.node
+    if (node === undefined) return []
+    const isNew = (nodeId: NodeId) => (node.metadata.nodes.get(nodeId)?.featureLevel ?? 0) >= queues
+    return node.connectedPeers.map(({ nodeId }) => nodeId).filter(nodeId => node.isLive(nodeId) && isNew(nodeId))
+  }
+
+  /** This node or another. Null if it cannot be asked, or does not respond within a second. */
+  async ask<A extends Api>(nodeId: NodeId, api: A, request: Body<A['request']>): Promise<Reply<A> | null> {
+    const { storage, forwarder } = this.#parts
+    if (this.#running === null) return null
+    if (nodeId === storage.nodeId) return (await responders.get(api)?.(this.#running.recorder, request)) as Reply<A>
+    if (forwarder === null || !this.peers().includes(nodeId)) return null
+    const response = await forwarder.askNode(nodeId, api, request as never, waitMs)
+    return (response as { errorCode: number } | null)?.errorCode === kafkaErrors.NONE ? response : null
+  }
+
+  /** Every node of the cluster, up or not. */
+  async askAll<A extends Api>(api: A, request: Body<A['request']>): Promise<Map<NodeId, Reply<A> | null>> {
+    const asking = this.#parts.storage
+      .nodes()
+      .map(async ({ nodeId }) => [nodeId, await this.ask(nodeId, api, request)] as const)
+    return new Map(await Promise.all(asking))
+  }
+
+  async ofTopics(topics: readonly Pick<Topic, 'id'>[]): Promise<Map<TopicId, TopicActivity>> {
+    const topicIds = topics.map(({ id }) => id)
+    const replies = await this.askAll(topicActivityApi, { topicIds })
+    const isComplete = this.#parts.storage.nodes().every(({ nodeId, isUp }) => !isUp || replies.get(nodeId) != null)
+    return new Map(
+      topicIds.map((id, i) => {
+        const reported = [...replies.values()].flatMap(reply => reply?.topics[i] ?? [])
+        const rates = isComplete ? sumTraffic(reported) : null
+        const lastWriteMs = Math.max(-1, ...reported.map(one => one.lastWriteMs))
+        const activity = {
+          recordsInPerSecond: rates?.recordsIn ?? null,
+          bytesInPerSecond: rates?.bytesIn ?? null,
+          bytesOutPerSecond: rates?.bytesOut ?? null,
+          lastWriteMs: lastWriteMs < 0 ? null : Math.round(lastWriteMs),
+        }
+        return [id, activity]
+      }),
+    )
+  }
+}

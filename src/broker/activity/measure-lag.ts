@@ -1,0 +1,82 @@
+/** The lag in records of the consumer groups that this node coordinates. It reads no record, and sends each leader one request. */
+import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
+import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import { StepMeter } from '../../io/steps.ts'
+import type { GroupLag } from './ring.ts'
+
+/** With more committed offsets on one node, the lag is not known. */
+const offsetsMax = 100_000
+
+export interface LagParts {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly groups: Pick<GroupCoordinator, 'list' | 'firstOffsets'>
+  /** Null where the leader does not respond. */
+  readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly number[] | null>
+}
+
+interface Position {
+  readonly groupId: string
+  readonly partition: PartitionStore
+  readonly offset: number
+}
+
+/** By group and topic, without zeros. Null if any part of it is not known. */
+export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
+  const positions = await positionsOf(parts)
+  const ends = positions === null ? null : await endsOf(parts, new Set(positions.map(({ partition }) => partition)))
+  if (positions === null || ends === null) return null
+  const lags: { groupId: string; topicId: TopicId; records: number }[] = []
+  for (const { groupId, partition, offset } of positions) {
+    const records = (ends.get(partition) as number) - offset
+    if (records <= 0) continue
+    const last = lags.at(-1)
+    if (last?.groupId === groupId && last.topicId === partition.topicId) last.records += records
+    else lags.push({ groupId, topicId: partition.topicId, records })
+  }
+  return lags
+}
+
+export function endHere(storage: Pick<Storage, 'nodeId'>, partition: PartitionStore | undefined): number {
+  return partition?.leader === storage.nodeId && partition.isReady ? partition.highWatermark : -1
+}
+
+/** In order of group and topic. */
+async function positionsOf({ storage, clock, groups }: LagParts): Promise<Position[] | null> {
+  const offsetsTopic = storage.topicByName(offsetsTopicName)
+  if (offsetsTopic === undefined) return []
+  // No node reports the groups of such a partition.
+  if (offsetsTopic.partitions.some(({ leader }) => leader < 0)) return null
+  const listed = await groups.list()
+  if (listed.error !== 'NONE') return null
+  const positions: Position[] = []
+  const steps = new StepMeter()
+  for (const { groupId, type } of listed.groups) {
+    if (type === 'share') continue
+    const committed = await groups.firstOffsets(groupId, () => true, offsetsMax - positions.length)
+    if (typeof committed === 'string' || committed.total > committed.offsets.length) return null
+    for (const { topic, partition: index, value } of committed.offsets) {
+      const partition = storage.topicByName(topic)?.partitions[index]
+      const isSame = partition !== undefined && (value.topicId === noTopicId || value.topicId === partition.topicId)
+      if (isSame && value.offset >= 0) positions.push({ groupId, partition, offset: value.offset })
+    }
+    if (steps.isFullWith(1 + committed.total)) await sleep(clock, 0)
+  }
+  return positions
+}
+
+async function endsOf({ storage, askEnds }: LagParts, partitions: ReadonlySet<PartitionStore>) {
+  const ends = new Map<PartitionStore, number>()
+  const asking = Array.from(
+    Map.groupBy(partitions, ({ leader }) => leader),
+    async ([leader, led]) => {
+      const told = leader === storage.nodeId ? led.map(one => endHere(storage, one)) : await askEnds(leader, led)
+      for (const [i, end] of told?.entries() ?? []) if (end >= 0) ends.set(led[i] as PartitionStore, end)
+    },
+  )
+  await Promise.all(asking)
+  return ends.size === partitions.size ? ends : null
+}

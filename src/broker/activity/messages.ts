@@ -1,0 +1,97 @@
+/** The requests by which a node collects what the other nodes have measured and observed. Nodes of release c701309 know none of them. */
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import {
+  array,
+  bool,
+  float64,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableArray,
+  string,
+  struct,
+  type Table,
+  uuid,
+} from '../../wire/messages/schema.ts'
+
+function api<const Request extends Table, const Response extends Table>(
+  name: string,
+  key: Parameters<typeof peerTable>[0],
+  request: Request,
+  response: Response,
+) {
+  return peerApi(
+    name,
+    message({ name: `${name}Request`, ...peerTable(key), body: request }),
+    message({ name: `${name}Response`, ...peerTable(key), body: response }),
+  )
+}
+
+/** Per second. */
+const rates = { recordsIn: float64, bytesIn: float64, bytesOut: float64 }
+
+/** In the order of the request. `lastWriteMs` is -1 where the node knows of no record. */
+export const topicActivityApi = api(
+  'TopicActivity',
+  'topicActivity',
+  { topicIds: array(uuid) },
+  { errorCode: int16, topics: array(struct({ ...rates, lastWriteMs: float64 })) },
+)
+
+/** A null list selects all. NaN is not known. `groupIds` are all groups in the node's ring, selected or not. */
+export const historyApi = api(
+  'History',
+  'history',
+  { firstSlot: int64, topicIds: nullableArray(uuid), groupIds: nullableArray(string) },
+  {
+    errorCode: int16,
+    startedAtMs: float64,
+    current: struct(rates),
+    points: array(struct({ ...rates, lag: float64 })),
+    groupIds: array(string),
+  },
+)
+
+/** High watermarks in the order of the request; -1 for a partition that the node does not lead. */
+export const partitionEndsApi = api(
+  'PartitionEnds',
+  'partitionEnds',
+  { partitions: array(struct({ topicId: uuid, index: int32 })) },
+  { errorCode: int16, ends: array(int64) },
+)
+
+export const nodeFactsApi = api(
+  'NodeFacts',
+  'nodeFacts',
+  {},
+  {
+    errorCode: int16,
+    version: string,
+    uptimeMs: float64,
+    memoryBytes: float64,
+    disk: struct({ totalBytes: float64, freeBytes: float64, storedBytes: float64, isFull: bool }),
+    current: struct(rates),
+  },
+)
+
+export const nodeEventsApi = api(
+  'NodeEvents',
+  'nodeEvents',
+  {},
+  { errorCode: int16, events: array(struct({ kind: string, nodeId: int32, epoch: int64, atMs: float64 })) },
+)
+
+/** Counts since the node's start. */
+export const storeUseApi = api(
+  'StoreUse',
+  'storeUse',
+  {},
+  {
+    errorCode: int16,
+    uptimeMs: float64,
+    producedBytes: float64,
+    requests: array(struct({ operation: string, count: float64 })),
+    topicRequests: array(struct({ operation: string, topicId: uuid, count: float64 })),
+  },
+)

@@ -1,0 +1,101 @@
+/**
+ * What happened to the nodes while this one ran. The metadata has only their present state, so each node notes the changes that it
+ * sees, and the timeline merges the notes of all nodes.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { NodeState } from '../../cluster/metadata.ts'
+
+export const nodeEventKinds = [
+  'joined',
+  'started',
+  'down',
+  'controller',
+  'draining',
+  'undrained',
+  'lost',
+  'removed',
+] as const
+
+export interface NodeEvent {
+  readonly kind: (typeof nodeEventKinds)[number]
+  readonly nodeId: NodeId
+  /** The Raft term of a new controller, else the node's incarnation. */
+  readonly epoch: number
+  readonly atMs: number
+}
+
+export interface Members {
+  readonly nodes: ReadonlyMap<
+    NodeId,
+    { readonly isUp: boolean; readonly incarnation: number; readonly state: NodeState }
+  >
+  /** -1 where there is none. */
+  readonly controller: NodeId
+  readonly term: number
+}
+
+/** The oldest are dropped first. */
+export const eventsMax = 200
+
+const stateEvents = { active: 'undrained', draining: 'draining', lost: 'lost' } as const
+
+export class NodeEvents {
+  readonly #events: NodeEvent[] = []
+  #nodes: Members['nodes']
+  #term: number
+
+  /** What was so before `nowMs` has no known time, and is no event. */
+  constructor(self: NodeId, { nodes, term }: Members, nowMs: number) {
+    this.#nodes = new Map(nodes)
+    this.#term = term
+    const epoch = nodes.get(self)?.incarnation ?? 0
+    this.#events.push({ kind: epoch === 1 && nodes.size > 1 ? 'joined' : 'started', nodeId: self, epoch, atMs: nowMs })
+  }
+
+  /** The oldest first. */
+  get all(): readonly NodeEvent[] {
+    return this.#events
+  }
+
+  update({ nodes, controller, term }: Members, atMs: number): void {
+    const note = (kind: NodeEvent['kind'], nodeId: NodeId, epoch: number) => {
+      if (this.#events.push({ kind, nodeId, epoch, atMs }) > eventsMax) this.#events.shift()
+    }
+    for (const [nodeId, { isUp, incarnation, state }] of nodes) {
+      const before = this.#nodes.get(nodeId)
+      if (before === undefined) note('joined', nodeId, incarnation)
+      else if (incarnation !== before.incarnation || (isUp && !before.isUp)) note('started', nodeId, incarnation)
+      if (!isUp && before?.isUp === true) note('down', nodeId, incarnation)
+      if (before !== undefined && state !== before.state) note(stateEvents[state], nodeId, incarnation)
+    }
+    for (const [nodeId, { incarnation }] of this.#nodes) if (!nodes.has(nodeId)) note('removed', nodeId, incarnation)
+    this.#nodes = new Map(nodes)
+    if (controller < 0 || term <= this.#term) return
+    this.#term = term
+    note('controller', controller, term)
+  }
+}
+
+/** Nodes see one change at slightly different times. */
+const sameEventMs = 30_000
+
+/**
+ * Each event once, at the earliest time that a node saw it; the oldest first. One node's own notes are never merged with each other:
+ * a node can be drained twice in a minute.
+ */
+export function mergeEvents(byNode: readonly (readonly NodeEvent[])[]): NodeEvent[] {
+  const notes = byNode.flatMap((events, witness) => events.map(event => ({ event, witness })))
+  const merged: NodeEvent[] = []
+  const latest = new Map<string, { readonly atMs: number; readonly witnesses: Set<number> }>()
+  for (const { event, witness } of notes.sort((a, b) => a.event.atMs - b.event.atMs)) {
+    const key = `${event.kind === 'joined' ? 'started' : event.kind} ${event.nodeId} ${event.epoch}`
+    const known = latest.get(key)
+    if (known !== undefined && event.atMs - known.atMs < sameEventMs && !known.witnesses.has(witness)) {
+      known.witnesses.add(witness)
+      continue
+    }
+    latest.set(key, { atMs: event.atMs, witnesses: new Set([witness]) })
+    merged.push(event)
+  }
+  return merged
+}

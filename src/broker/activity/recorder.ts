@@ -1,0 +1,197 @@
+/**
+ * Records one node's last hour, and responds to the requests in `messages.ts`. A timer fires once a slot. While nothing is written or
+ * read, it looks at no partition and sends no request.
+ */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { Engine } from '../../engine/engine.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { endHere, type LagParts, measureLag } from './measure-lag.ts'
+import type { historyApi } from './messages.ts'
+import { type Members, NodeEvents } from './node-events.ts'
+import { LagSample, noTraffic, RateSample, Ring, slotMs, sumTraffic } from './ring.ts'
+import { TopicMeters } from './topic-meters.ts'
+
+/** What only the program around the broker knows. */
+export interface ProcessFacts {
+  readonly version: () => string
+  readonly memoryBytes: () => number
+}
+
+export interface RecorderParts extends Pick<LagParts, 'groups' | 'askEnds'> {
+  readonly engine: Engine
+  readonly clock: Clock
+  readonly facts: ProcessFacts
+  readonly onFault: (error: unknown) => void
+}
+
+const idleRates = new RateSample([])
+
+export class Recorder {
+  readonly events: NodeEvents
+  readonly #parts: RecorderParts
+  readonly #ring = new Ring()
+  readonly #meters: TopicMeters
+  readonly #startedMs: number
+  readonly #unsubscribe: () => void
+  #timer: Timer | null = null
+  /** Changes with every append, read and metadata command on this node. */
+  #changes = -1
+  /** Slots in a row without a change here, and without one in the whole cluster. */
+  readonly #quietSlots = { node: 0, cluster: 0 }
+  #lag: LagSample | null = null
+  #isMeasuringLag = false
+
+  constructor(parts: RecorderParts) {
+    const { engine, clock } = parts
+    this.#parts = parts
+    this.#meters = new TopicMeters(clock)
+    this.#startedMs = clock.monotonicMs()
+    this.events = new NodeEvents(engine.nodeId, membersOf(engine), clock.nowMs())
+    this.#unsubscribe = engine.onChange(() => this.#noteMembers())
+    this.#schedule(0)
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#unsubscribe()
+  }
+
+  topicActivity(topicIds: readonly TopicId[]) {
+    const topics = topicIds.map(id => {
+      const topic = this.#parts.engine.topicById(id)
+      if (topic === undefined) return { ...noTraffic, lastWriteMs: -1 }
+      return { ...this.#meters.current(topic), lastWriteMs: this.#meters.writtenAtMs(topic) ?? this.#newestMs(topic) }
+    })
+    return { topics }
+  }
+
+  history({ firstSlot, topicIds, groupIds }: Body<(typeof historyApi)['request']>) {
+    const topics = topicIds === null ? null : new Set(topicIds)
+    return {
+      startedAtMs: this.#parts.clock.nowMs() - this.#uptimeMs,
+      current: this.#current(topics),
+      points: this.#ring.points(firstSlot, { topics, groups: groupIds === null ? null : new Set(groupIds) }),
+      groupIds: this.#ring.groupIds(),
+    }
+  }
+
+  partitionEnds(partitions: readonly Pick<PartitionStore, 'topicId' | 'index'>[]) {
+    const { engine } = this.#parts
+    return {
+      ends: partitions.map(({ topicId, index }) => endHere(engine, engine.topicById(topicId)?.partitions[index])),
+    }
+  }
+
+  async nodeFacts() {
+    const { engine, facts } = this.#parts
+    const [{ totalBytes = 0, usableBytes: freeBytes = 0 } = {}] = await engine.logDirs()
+    let storedBytes = 0
+    for (const { partitions } of engine.topics())
+      for (const partition of partitions) storedBytes += partition.storedBytes
+    return {
+      version: facts.version(),
+      uptimeMs: this.#uptimeMs,
+      memoryBytes: facts.memoryBytes(),
+      disk: { totalBytes, freeBytes, storedBytes, isFull: engine.figures().isDiskFull },
+      current: this.#current(null),
+    }
+  }
+
+  nodeEvents() {
+    this.#noteMembers()
+    return { events: this.events.all }
+  }
+
+  storeUse() {
+    const { engine } = this.#parts
+    const { requests = [], topicRequests = [] } = engine.archive?.store ?? {}
+    return {
+      uptimeMs: this.#uptimeMs,
+      producedBytes: engine.figures().appended.bytes,
+      requests: [...requests].flatMap(([operation, byUse]) => [...byUse.values()].map(count => ({ operation, count }))),
+      topicRequests: [...topicRequests].flatMap(([operation, byTopic]) =>
+        Array.from(byTopic, ([topicId, count]) => ({ operation, topicId, count })),
+      ),
+    }
+  }
+
+  get #uptimeMs(): number {
+    return this.#parts.clock.monotonicMs() - this.#startedMs
+  }
+
+  #current(selected: ReadonlySet<TopicId> | null) {
+    const topics = this.#parts.engine.topics().filter(({ id, internal }) => selected?.has(id) ?? !internal)
+    return sumTraffic(topics.map(topic => this.#meters.current(topic)))
+  }
+
+  /** The newest timestamp in the partitions that this node leads; -1 without one. Producers choose it, so it may lie in the future. */
+  #newestMs({ partitions }: Topic): number {
+    const { engine, clock } = this.#parts
+    let newestMs = -1
+    for (const partition of partitions) {
+      if (partition.leader !== engine.nodeId || partition.highWatermark === 0) continue
+      newestMs = Math.max(newestMs, partition.segments().findLast(one => one.maxTimestamp >= 0)?.maxTimestamp ?? -1)
+    }
+    return Math.min(newestMs, clock.nowMs())
+  }
+
+  #noteMembers(): void {
+    this.events.update(membersOf(this.#parts.engine), this.#parts.clock.nowMs())
+  }
+
+  /** `marginMs`: a timer that fires a little early must not end the same slot twice. */
+  #schedule(marginMs: number): void {
+    const { clock } = this.#parts
+    const nowMs = clock.nowMs()
+    const endMs = (Math.floor((nowMs + marginMs) / slotMs) + 1) * slotMs
+    this.#timer = clock.setTimer(endMs - nowMs, () => {
+      this.#schedule(slotMs / 2)
+      this.#endSlot(Math.round(clock.nowMs() / slotMs) - 1).catch(error => {
+        if (this.#timer !== null) this.#parts.onFault(error)
+      })
+    })
+  }
+
+  async #endSlot(number: number): Promise<void> {
+    const { engine } = this.#parts
+    this.#noteMembers()
+    this.#countQuietSlots()
+    // The first quiet slot is still sampled: that brings the current rates to zero.
+    const isIdle = this.#quietSlots.node > 1
+    if (isIdle) this.#meters.skip()
+    const slot = this.#ring.add(number, isIdle ? idleRates : new RateSample(this.#meters.sample(engine.topics())))
+    if (this.#isMeasuringLag) return
+    if (this.#lag === null || this.#quietSlots.cluster <= 1) await this.#measureLag()
+    slot.lag = this.#lag
+  }
+
+  #countQuietSlots(): void {
+    const { engine } = this.#parts
+    const { appended, cache } = engine.figures()
+    const changes = appended.bytes + cache.hitBytes + cache.missBytes + cache.remoteBytes + engine.node.applied
+    const quiet = this.#quietSlots
+    quiet.node = changes === this.#changes ? quiet.node + 1 : 0
+    this.#changes = changes
+    // The controller reports every node with traffic, and one batch stays in that report for longer than a slot.
+    const areOthersQuiet = engine.node.isAlone || engine.node.load.status?.loads.length === 0
+    quiet.cluster = quiet.node > 0 && areOthersQuiet ? quiet.cluster + 1 : 0
+  }
+
+  async #measureLag(): Promise<void> {
+    this.#isMeasuringLag = true
+    this.#lag = null
+    try {
+      const lags = await measureLag({ ...this.#parts, storage: this.#parts.engine })
+      if (lags !== null) this.#lag = new LagSample(lags)
+    } finally {
+      this.#isMeasuringLag = false
+    }
+  }
+}
+
+function membersOf({ node }: Engine): Members {
+  return { nodes: node.metadata.nodes, controller: node.leader ?? (-1 as NodeId), term: node.raft.term }
+}

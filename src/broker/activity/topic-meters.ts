@@ -1,0 +1,84 @@
+/** Turns the partitions' traffic counters into rates by topic. Internal topics have no place in the ring, but they have current rates. */
+import type { TopicId } from '../../base/ids.ts'
+import type { Topic, Traffic } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import { noTraffic, sumTraffic, type TopicRates } from './ring.ts'
+
+/** The counters at the last sample, and at the one before it. */
+interface Meter {
+  last: Traffic
+  before: Traffic
+  /** When this node first saw the latest count of records. */
+  written: { readonly records: number; readonly atMs: number } | null
+}
+
+export class TopicMeters {
+  readonly #clock: Clock
+  /** Of topics that have had traffic. */
+  #meters = new Map<TopicId, Meter>()
+  #lastMs: number
+  #beforeMs: number
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#lastMs = clock.monotonicMs()
+    this.#beforeMs = this.#lastMs
+  }
+
+  /** The rates since the last sample, of the topics that had traffic. */
+  sample(topics: readonly Topic[]): TopicRates[] {
+    const elapsedMs = this.#clock.monotonicMs() - this.#lastMs
+    const meters = new Map<TopicId, Meter>()
+    const rates: TopicRates[] = []
+    for (const topic of topics) {
+      const counted = countersOf(topic)
+      if (counted.bytesIn + counted.bytesOut === 0) continue
+      const meter = this.#meterOf(topic, counted)
+      meter.before = meter.last
+      meter.last = counted
+      meters.set(topic.id, meter)
+      const rate = ratesOf(meter.before, counted, elapsedMs)
+      if (!topic.internal && rate.bytesIn + rate.bytesOut > 0) rates.push({ topicId: topic.id, ...rate })
+    }
+    this.#meters = meters
+    this.skip()
+    return rates
+  }
+
+  /** In place of a sample, when no counter has changed since the last but one. */
+  skip(): void {
+    this.#beforeMs = this.#lastMs
+    this.#lastMs = this.#clock.monotonicMs()
+  }
+
+  /** Over the last slot and the one that has begun. */
+  current(topic: Topic): Traffic {
+    const before = this.#meters.get(topic.id)?.before ?? noTraffic
+    return ratesOf(before, countersOf(topic), this.#clock.monotonicMs() - this.#beforeMs)
+  }
+
+  /** Up to one slot late. Null if this node has appended nothing to the topic since its start. */
+  writtenAtMs(topic: Topic): number | null {
+    const counted = countersOf(topic)
+    return counted.recordsIn === 0 ? null : (this.#meterOf(topic, counted).written?.atMs ?? null)
+  }
+
+  #meterOf({ id }: Topic, { recordsIn }: Traffic): Meter {
+    const meter = this.#meters.get(id) ?? { last: noTraffic, before: noTraffic, written: null }
+    this.#meters.set(id, meter)
+    if (recordsIn > (meter.written?.records ?? 0)) meter.written = { records: recordsIn, atMs: this.#clock.nowMs() }
+    return meter
+  }
+}
+
+const countersOf = ({ partitions }: Topic) => sumTraffic(partitions.map(({ traffic }) => traffic))
+
+function ratesOf(from: Traffic, to: Traffic, elapsedMs: number): Traffic {
+  // Just after a start, one batch must not look like a flood.
+  const seconds = Math.max(elapsedMs / 1000, 1)
+  return {
+    recordsIn: (to.recordsIn - from.recordsIn) / seconds,
+    bytesIn: (to.bytesIn - from.bytesIn) / seconds,
+    bytesOut: (to.bytesOut - from.bytesOut) / seconds,
+  }
+}
