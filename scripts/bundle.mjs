@@ -15,6 +15,7 @@ const entries = {
   'warm-up': 'cli/warm-up',
   'compute-worker': 'platform/compute/compute-worker',
   'compaction-worker': 'platform/compute/compaction-worker',
+  'search-worker': 'platform/compute/search-worker',
 }
 
 /** V8 keeps a file with any other character in two bytes for each, and reads it slower. */

@@ -5,6 +5,7 @@
 import { TidelogError } from '../base/errors.ts'
 import type { Rope } from '../base/rope.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from './compaction.ts'
+import type { ScanJob, Scanned, ScanRefused } from './record-scan.ts'
 
 export interface Compute {
   /**
@@ -23,6 +24,8 @@ export interface Compute {
   compaction<Inherited>(start: RoundStart): Remote<RoundWork<Inherited>>
   /** Checks a segment's file, in the same way. */
   fileSum(): Remote<FileSum>
+  /** Selects records for the HTTP API, in a thread of its own. Left out where nothing serves that API. */
+  scanRecords?(job: ScanJob): Promise<Scanned | ScanRefused>
   /** Memory that its threads see, and that begins at a page. Null, or left out, where there is none such. */
   sharedPages?(bytes: number): Buffer | null
 }

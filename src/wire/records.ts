@@ -87,14 +87,15 @@ export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
   return all
 }
 
-function readRecord(from: WireReader, header: BatchHeader): KafkaRecord {
+/** The next record. `headersMax` is for a reader whose own bound covers many records. */
+export function readRecord(from: WireReader, header: BatchHeader, headersMax = Number.POSITIVE_INFINITY): KafkaRecord {
   const end = readEnd(from)
   from.skip(attributesBytes)
   const timestampMs = readTimestamp(from, header)
   const offset = readOffset(from, header)
   const key = readNullable(from)
   const value = readNullable(from)
-  const headers = readHeaders(from)
+  const headers = readHeaders(from, headersMax)
   if (from.position !== end) throw new ProtocolError('a record is not of the length that it states')
   return { offset, timestampMs, key, value, headers }
 }
@@ -146,9 +147,10 @@ function skipHeaders(from: WireReader): void {
   }
 }
 
-function readHeaders(from: WireReader): RecordHeader[] {
+function readHeaders(from: WireReader, countMax: number): RecordHeader[] {
   const count = from.varint()
   if (count < 0) throw new ProtocolError('a count of headers is negative')
+  if (count > countMax) throw new ProtocolError(`a record has more than ${countMax} headers`)
   from.claimElements(count, headerBytesMin)
   const headers: RecordHeader[] = []
   for (let i = 0; i < count; i++) {

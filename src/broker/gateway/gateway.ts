@@ -13,6 +13,7 @@ import { isFatal, isUndecided, isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
+import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -323,6 +324,31 @@ export class Door {
       },
       { next: null },
     )
+  }
+
+  /** As `read`, but the batches as they are stored. The caller releases them. */
+  readBatches(ask: ReadAsk): Promise<Done<{ readonly found: Found }>> {
+    return this.#attempt('read', async () => {
+      const allowed = this.readable(ask.topic)
+      if (allowed.error !== 'NONE') return allowed
+      const store = this.#partition(allowed.topic, ask.partition)
+      if ('error' in store) return store
+      const found = await this.#find(allowed.topic, store, ask)
+      return found.error === 'NONE' ? { error: 'NONE', found } : refuse(found.error, `${ask.topic}-${ask.partition}`)
+    })
+  }
+
+  /** A topic whose records the principal may read. */
+  readable(name: string): Done<{ readonly topic: Topic }> {
+    return this.#topic(accessRules.fetch, name)
+  }
+
+  /** Selects records from batches that `readBatches` gave, off the event loop. */
+  scanRecords(job: ScanJob): Promise<Done<{ readonly scanned: Scanned | ScanRefused }>> {
+    return this.#attempt('scanRecords', async () => {
+      const refusal = 'this broker does not scan records'
+      return { error: 'NONE', scanned: (await this.#parts.compute.scanRecords?.(job)) ?? { refusal } }
+    })
   }
 
   /**

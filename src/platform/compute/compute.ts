@@ -1,11 +1,12 @@
 /**
  * Work off the event loop. One thread has what somebody waits for, in the order it comes; another has compaction, which takes long and can
- * wait.
+ * wait; a third has the scans of records for the HTTP API.
  */
 import type { Rope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from '../../io/compaction.ts'
 import type { Codec, Compute, RecordTimes, StatedRecords } from '../../io/compute.ts'
+import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import { alignedMemory } from '../disk/aligned-memory.ts'
 import type { Job as CompactionJob } from './compaction-worker.ts'
 import type { Job } from './compute-worker.ts'
@@ -14,11 +15,13 @@ import { WorkerThread } from './worker-thread.ts'
 export class NodeCompute implements Compute {
   readonly #prompt: WorkerThread
   readonly #patient: WorkerThread
+  readonly #search: WorkerThread
   #nextWork = 0
 
   constructor(clock: Clock) {
     this.#prompt = new WorkerThread(clock, 'compute')
     this.#patient = new WorkerThread(clock, 'compaction')
+    this.#search = new WorkerThread(clock, 'search')
   }
 
   async decompress(codec: Codec, bytes: Rope, bytesMax: number): Promise<Buffer> {
@@ -49,13 +52,17 @@ export class NodeCompute implements Compute {
     return this.#remote<FileSum>(of => ({ do: 'sum', of }))
   }
 
+  scanRecords(job: ScanJob): Promise<Scanned | ScanRefused> {
+    return this.#search.do(job, [job.batches.buffer as ArrayBuffer]) as Promise<Scanned | ScanRefused>
+  }
+
   sharedPages(bytes: number): Buffer | null {
     return alignedMemory(bytes, { shared: true })
   }
 
   /** Ends the threads; jobs that wait are rejected with `CLOSED`. */
   async close(): Promise<void> {
-    await Promise.all([this.#prompt.close(), this.#patient.close()])
+    await Promise.all([this.#prompt.close(), this.#patient.close(), this.#search.close()])
   }
 
   #do(job: Job): Promise<unknown> {

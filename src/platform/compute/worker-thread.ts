@@ -12,6 +12,8 @@ const idleMsMax = 30_000
 /** The sources run as they are; in the package they are compiled. */
 const ending = import.meta.filename.endsWith('.ts') ? 'ts' : 'js'
 
+type ThreadName = 'compute' | 'compaction' | 'search'
+
 interface Waiting {
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
@@ -19,7 +21,7 @@ interface Waiting {
 
 export class WorkerThread {
   readonly #clock: Clock
-  readonly #name: 'compute' | 'compaction'
+  readonly #name: ThreadName
   readonly #waiting = new Map<number, Waiting>()
   #worker: Worker | null = null
   #idleTimer: Timer | null = null
@@ -27,7 +29,7 @@ export class WorkerThread {
   #nextId = 0
   #closed = false
 
-  constructor(clock: Clock, name: 'compute' | 'compaction') {
+  constructor(clock: Clock, name: ThreadName) {
     this.#clock = clock
     this.#name = name
   }

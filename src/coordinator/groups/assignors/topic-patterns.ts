@@ -3,6 +3,7 @@
  * name, whereas `RegExp` backtracks, so that one client's pattern could stop the broker. The library is loaded for the first pattern.
  */
 import { createRequire } from 'node:module'
+import { estimatedPatternSize } from '../../../base/pattern-size.ts'
 
 export type TopicPattern =
   | { readonly ok: true; readonly matches: (topicName: string) => boolean }
@@ -29,8 +30,7 @@ export function topicPattern(source: string): TopicPattern {
 }
 
 function compile(source: string): TopicPattern {
-  // The library itself would spend seconds on a million instructions before their number can be asked.
-  if (estimatedSize(source) > instructionsMax) return invalid(source, 'it is too complex')
+  if (estimatedPatternSize(source) > instructionsMax) return invalid(source, 'it is too complex')
   library ??= createRequire(import.meta.url)('re2js') as typeof import('re2js')
   try {
     const compiled = library.RE2JS.compile(source)
@@ -41,30 +41,6 @@ function compile(source: string): TopicPattern {
     if (error instanceof library.RE2JSSyntaxException) return invalid(source, error.getDescription())
     throw error
   }
-}
-
-/** Quoted text, an escape, a character class, a counted repetition with its highest count, or any other character. */
-const tokens =
-  /\\Q(.*?)(?:\\E|$)|\\[pPx]\{\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]?|\{(?:\d+,(?=\d))?(\d+),?\}|./gs
-
-/** About the number of characters and classes once all counted repetitions are written out. */
-function estimatedSize(source: string): number {
-  const enclosing: number[] = []
-  let [size, last] = [0, 0]
-  for (const [token, quoted, count] of source.matchAll(tokens)) {
-    if (token === '(') {
-      enclosing.push(size)
-    } else if (token === ')') {
-      last = size - (enclosing.pop() ?? 0)
-    } else if (count === undefined) {
-      size += quoted?.length ?? 1
-      last = 1
-    } else {
-      // RE2 refuses higher counts, with a better message.
-      size += last * Math.max(0, Math.min(Number(count), 1000) - 1)
-    }
-  }
-  return size
 }
 
 function invalid(source: string, reason: string): TopicPattern {

@@ -1,0 +1,102 @@
+/**
+ * Records as the lines of an export. JSON lines keep every byte, in the shape that `tidelog consume --output json` prints. CSV is for
+ * spreadsheets, which evaluate or convert what looks like a formula, a number or a date: such text gets an apostrophe in front.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { ExportFormat, TransactionState, UnreadableBatch } from '../../io/record-scan.ts'
+import { csvSeparators } from '../../wire/record-export.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+
+export interface LineTarget {
+  readonly as: ExportFormat
+  readonly topic: string
+  readonly partition: number
+}
+
+export function recordLine(target: LineTarget, record: KafkaRecord, transaction: TransactionState | null): string {
+  const { as, topic, partition } = target
+  const { offset, timestampMs, key, value } = record
+  const headers = record.headers.map(header => ({ key: header.key, ...jsonField('value', header.value) }))
+  if (as === 'jsonl') {
+    const contents = { ...jsonField('key', key), ...jsonField('value', value), headers }
+    return `${JSON.stringify({ topic, partition, offset, timestampMs, ...contents, ...(transaction && { transaction }) })}\n`
+  }
+  const notes = value === null ? ['tombstone'] : []
+  const cells = [
+    contentCell('key', key, notes),
+    contentCell('value', value, notes),
+    cutToCell('headers', headers.length === 0 ? '' : JSON.stringify(headers), notes),
+  ]
+  return csvRow(target, record, [...cells, transaction ?? '', notes.join(' / ')])
+}
+
+export function unreadableLine(target: LineTarget, batch: UnreadableBatch): string {
+  const { as, topic, partition } = target
+  if (as === 'jsonl') return `${JSON.stringify({ topic, partition, ...batch })}\n`
+  return csvRow(target, batch, ['', '', '', '', `unreadable up to offset ${batch.end - 1}: ${batch.problem}`])
+}
+
+/** JSON needs six bytes for a control character. Beyond this size that would be too much memory. */
+const escapedBytesMax = 1 << 20
+
+function jsonField(name: string, bytes: Buffer | null): Record<string, string | null> {
+  if (bytes === null) return { [name]: null }
+  const isText = isUtf8(bytes) && (bytes.length <= escapedBytesMax || !bytes.some(isControl))
+  return isText ? { [name]: bytes.toString() } : { [`${name}Base64`]: bytes.toString('base64') }
+}
+
+const isControl = (byte: number) => byte < 0x20 && byte !== 0x09 && byte !== 0x0a && byte !== 0x0d
+
+/** A cell of Excel holds 32,767 characters. The rest would spill into the next row, outside the quotes. */
+const cellCharsMax = 32_000
+
+function contentCell(name: string, bytes: Buffer | null, notes: string[]): string {
+  if (bytes === null) return ''
+  const head = bytes.subarray(0, 4 * (cellCharsMax + 1))
+  const isText = isUtf8(bytes) && !head.some(isControl)
+  if (!isText) notes.push(`${name} in base64`)
+  return cutToCell(name, head.toString(isText ? 'utf8' : 'base64'), notes)
+}
+
+function cutToCell(name: string, text: string, notes: string[]): string {
+  if (text.length <= cellCharsMax) return text
+  notes.push(`${name} cut`)
+  return text.slice(0, cellCharsMax).toWellFormed()
+}
+
+function csvRow(
+  { as, topic, partition }: LineTarget,
+  { offset, timestampMs }: { readonly offset: number; readonly timestampMs: number },
+  texts: readonly string[],
+): string {
+  const time = timestampMs < 0 ? '' : (new Date(timestampMs).toJSON() ?? `'${timestampMs}`)
+  const cells = [textCell(topic), partition, offset, time, ...texts.map(textCell)]
+  return `${cells.join(csvSeparators[as as keyof typeof csvSeparators])}\r\n`
+}
+
+function textCell(text: string): string {
+  if (text === '') return ''
+  return `"${staysText(text) ? '' : "'"}${text.replaceAll('"', '""')}"`
+}
+
+const truthValues = /^(?:true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|vero|falso|waar|onwaar)\s*$/i
+/** A word and then only what dates and amounts are made of, as in `MARCH1`, `Sep 5, 2026` or `EUR 5`. */
+const wordAndNumber = /^(\p{L}+)[\s$.,/-]*\d[\d\s.,/:-]*(?:[ap]m)?\s*$/iu
+const locales = ['en', 'de', 'fr', 'es', 'it', 'pt', 'nl', 'pl', 'sv', 'tr', 'ru']
+let convertedWords: ReadonlySet<string> | undefined
+
+function staysText(text: string): boolean {
+  if (!/^[\p{L}{[<"_]/u.test(text) || truthValues.test(text)) return false
+  const word = text.length > 40 ? undefined : wordAndNumber.exec(text)?.[1]
+  if (word === undefined) return true
+  convertedWords ??= new Set([...monthNames(), 'sept', 'eur', 'usd', 'gbp', 'chf', 'kr', 'r'])
+  return !convertedWords.has(word.toLowerCase())
+}
+
+function monthNames(): string[] {
+  return locales.flatMap(locale => {
+    const formats = (['long', 'short'] as const).map(month => new Intl.DateTimeFormat(locale, { month }))
+    const days = Array.from({ length: 12 }, (_, month) => Date.UTC(2000, month, 15))
+    return formats.flatMap(format => days.map(day => format.format(day).replace('.', '').toLowerCase()))
+  })
+}

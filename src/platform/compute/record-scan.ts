@@ -1,0 +1,253 @@
+/**
+ * Runs the scans of `io/record-scan.ts`, synchronously, for a worker thread. One batch is decompressed at a time, and only selected
+ * records become objects, so memory is bounded by the largest batch and the job's bounds.
+ */
+import { isUtf8 } from 'node:buffer'
+import { createContext, Script } from 'node:vm'
+import { ropeOf } from '../../base/rope.ts'
+import { neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import type {
+  BytesPreview,
+  RecordPreview,
+  ScanJob,
+  Scanned,
+  ScanRefused,
+  SearchMatch,
+  TransactionState,
+  UnreadableBatch,
+} from '../../io/record-scan.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
+import { WireReader } from '../../wire/reader.ts'
+import {
+  type BatchHeader,
+  batchHeaderBytes,
+  codecOfBatch,
+  controlBit,
+  readBatchHeader,
+} from '../../wire/record-batch.ts'
+import { type KafkaRecord, readRecord } from '../../wire/records.ts'
+import { monotonicMs } from '../real-time.ts'
+import { decompress } from './decompress.ts'
+import { recordLine, unreadableLine } from './record-lines.ts'
+import { type Finder, finderOf } from './record-search.ts'
+
+/** After this time a scan ends with the batch that it is in, so that the scans of other clients get their turn. */
+const sliceMs = 100
+/** Linear time is still minutes for a large pattern and a large value. */
+const searchMsMaxDefault = 5_000
+const headersMax = 1 << 16
+
+const timed = new Script('work()')
+/** The last search, which the next job most likely has too: RE2 gets faster as it builds its states. */
+let compiled: { readonly key: string; readonly finder: Finder | string } | null = null
+let timedContext: { work?: (() => Scanned) | null } | undefined
+
+export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
+  const { search } = job.filter
+  if (search === null) return new Scan(job, null).run()
+  const key = JSON.stringify(search)
+  if (compiled?.key !== key) compiled = { key, finder: finderOf(search) }
+  const { finder } = compiled
+  if (typeof finder === 'string') return { refusal: finder }
+  timedContext ??= createContext({})
+  timedContext.work = () => new Scan(job, finder).run()
+  try {
+    // Nothing else can interrupt a match. The script is ours; the client's text is never evaluated.
+    return timed.runInContext(timedContext, { timeout: searchMsMax }) as Scanned
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
+    compiled = null
+    return { refusal: `the search took more than ${searchMsMax / 1000} s for one batch of records` }
+  } finally {
+    timedContext.work = null
+  }
+}
+
+class Scan {
+  readonly #job: ScanJob
+  readonly #finder: Finder | null
+  readonly #entries: (RecordPreview | UnreadableBatch)[] = []
+  readonly #parts: Buffer[] = []
+  #selected = 0
+  #bytes = 0
+  #count = 0
+  #reached: number
+  #reachedMs: number | null = null
+
+  constructor(job: ScanJob, finder: Finder | null) {
+    this.#job = job
+    this.#finder = finder
+    this.#reached = job.isBackward ? job.to : job.from
+  }
+
+  run(): Scanned {
+    const { batches, from, to, isBackward } = this.#job
+    const all = Buffer.from(batches.buffer, batches.byteOffset, batches.byteLength)
+    const starts: number[] = []
+    for (let at = 0; at < all.length; ) {
+      const header = readBatchHeader(all, at)
+      if (header.baseOffset < to && endOf(header) > from) starts.push(at)
+      at += header.bytes
+    }
+    if (isBackward) starts.reverse()
+    const untilMs = monotonicMs() + sliceMs
+    const isWhole = starts.every((at, index) => {
+      if (index > 0 && (this.#isFull || monotonicMs() > untilMs)) return false
+      const header = readBatchHeader(all, at)
+      if (!this.#scanBatch(header, all.subarray(at + batchHeaderBytes, at + header.bytes))) return false
+      this.#reached = isBackward ? Math.max(header.baseOffset, from) : Math.min(endOf(header), to)
+      return true
+    })
+    return {
+      entries: this.#entries,
+      bytes: Buffer.concat(this.#parts),
+      reached: isWhole ? (isBackward ? from : to) : this.#reached,
+      reachedMs: this.#reachedMs,
+      count: this.#count,
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#selected >= this.#job.recordsMax || this.#bytes >= this.#job.bytesMax
+  }
+
+  /** False if the scan ends inside the batch. */
+  #scanBatch(header: BatchHeader, body: Buffer): boolean {
+    const { from, to, isBackward, filter, transactions } = this.#job
+    if ((header.attributes & controlBit) !== 0 || header.recordCount === 0) return true
+    const transaction = transactions.get(header.baseOffset) ?? null
+    if (transaction === 'aborted' && filter.hidesAborted) return true
+    let plain: Buffer
+    let starts: number[]
+    try {
+      const codec = codecOfBatch(header)
+      if (codec === null) throw new ProtocolError('the batch has an unknown compression codec')
+      plain = decompress(codec, body, codec === 'none' ? body.length : unfoldedBytesMax)
+      starts = this.#select(header, plain)
+    } catch (error) {
+      if (!(error instanceof ProtocolError || neverUnfolds(error))) throw error
+      const range = { offset: Math.max(header.baseOffset, from), end: Math.min(endOf(header), to) }
+      this.#addUnreadable({ ...range, timestampMs: header.maxTimestamp, problem: error.message })
+      return true
+    }
+    if (isBackward) starts.reverse()
+    for (const start of starts) {
+      const record = readRecord(new WireReader(ropeOf(plain.subarray(start))), header)
+      this.#add(record, header, transaction)
+      if (!this.#isFull) continue
+      this.#reached = isBackward ? record.offset : record.offset + 1
+      this.#reachedMs = record.timestampMs
+      return false
+    }
+    return true
+  }
+
+  /** Where the selected records of a batch begin: at most `recordsMax`, the first in the order of the scan. */
+  #select(header: BatchHeader, plain: Buffer): number[] {
+    const { from, to, isBackward, filter, recordsMax } = this.#job
+    const { sinceMs = Number.NEGATIVE_INFINITY } = filter
+    const isInRange = header.baseOffset >= from && endOf(header) <= to
+    if (isInRange && this.#finder?.mayBeIn(plain) === false) {
+      this.#count += header.recordCount
+      this.#reachedMs = header.maxTimestamp
+      return []
+    }
+    // A header takes two bytes at least, so the reader's own bound is never reached; `headersMax` holds for each record.
+    const reader = new WireReader(ropeOf(plain), plain.length)
+    let starts: number[] = []
+    let [previous, isFirst] = [-1, true]
+    for (let i = 0; i < header.recordCount; i++) {
+      const start = reader.position
+      const record = readRecord(reader, header, headersMax)
+      if (record.offset <= previous) throw new ProtocolError('the offsets of records do not rise')
+      previous = record.offset
+      if (record.offset < from) continue
+      if (record.offset >= to) break
+      this.#count++
+      if (isFirst || !isBackward) this.#reachedMs = record.timestampMs
+      isFirst = false
+      if (record.timestampMs < sinceMs || (this.#finder !== null && this.#matchIn(record) === null)) continue
+      starts.push(start)
+      if (!isBackward && starts.length === recordsMax) break
+      if (starts.length === 2 * recordsMax) starts = starts.slice(recordsMax)
+    }
+    return starts.slice(-recordsMax)
+  }
+
+  #matchIn({ key, value, headers }: KafkaRecord): { field: SearchMatch['field']; bytes: Buffer } | null {
+    const finder = this.#finder as Finder
+    for (const field of this.#job.filter.search?.fields ?? []) {
+      if (field !== 'headers') {
+        const bytes = field === 'key' ? key : value
+        if (bytes !== null && finder.isIn(bytes)) return { field, bytes }
+        continue
+      }
+      for (const header of headers) {
+        const bytes = [Buffer.from(header.key), header.value].find(one => one !== null && finder.isIn(one))
+        if (bytes) return { field, bytes }
+      }
+    }
+    return null
+  }
+
+  #add(record: KafkaRecord, header: BatchHeader, transaction: TransactionState | null): void {
+    const { output } = this.#job
+    this.#selected++
+    if ('topic' in output) {
+      this.#write(Buffer.from(recordLine(output, record, transaction)))
+      return
+    }
+    const fieldBytesMax = output.as === 'previews' ? output.fieldBytesMax : 0
+    const found = this.#finder === null ? null : this.#matchIn(record)
+    const match = found && { field: found.field, ...(this.#finder as Finder).excerpt(found.bytes) }
+    const contents = previewsOf(record, fieldBytesMax)
+    const { offset, timestampMs } = record
+    const entry = { offset, timestampMs, ...contents, transaction, compression: codecOfBatch(header) ?? '', match }
+    this.#entries.push(entry)
+    this.#bytes += JSON.stringify(entry).length
+    if (output.as !== 'previews') this.#write(record[output.as] ?? Buffer.alloc(0))
+  }
+
+  #addUnreadable(batch: UnreadableBatch): void {
+    const { output } = this.#job
+    this.#selected++
+    if ('topic' in output) this.#write(Buffer.from(unreadableLine(output, batch)))
+    else this.#entries.push(batch)
+  }
+
+  #write(bytes: Buffer): void {
+    this.#parts.push(bytes)
+    this.#bytes += bytes.length
+  }
+}
+
+const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + lastOffsetDelta + 1
+
+/** The key gets a quarter of what the value gets, and all headers together half. */
+function previewsOf(record: KafkaRecord, valueBytesMax: number) {
+  const headers: RecordPreview['headers'][number][] = []
+  let left = valueBytesMax / 2
+  for (const { key, value } of record.headers) {
+    if (key.length >= left) break
+    const shown = previewOf(value, Math.min(left - key.length, valueBytesMax / 8))
+    headers.push({ key, value: shown })
+    // The JSON around a header counts too, so that thousands of empty ones are cut.
+    left -= key.length + Math.min(shown?.bytes ?? 0, valueBytesMax / 8) + 32
+  }
+  return {
+    key: previewOf(record.key, valueBytesMax / 4),
+    value: previewOf(record.value, valueBytesMax),
+    headers,
+    headersLeftOut: record.headers.length - headers.length,
+  }
+}
+
+function previewOf(whole: Buffer | null, bytesMax: number): BytesPreview | null {
+  if (whole === null) return null
+  let end = Math.min(whole.length, Math.floor(bytesMax))
+  const about = { bytes: whole.length, cut: end < whole.length }
+  if (!isUtf8(whole)) return { base64: whole.toString('base64', 0, end), ...about }
+  // Not inside a character.
+  while (((whole[end] ?? 0) & 0xc0) === 0x80) end--
+  return { text: whole.toString('utf8', 0, end), ...about }
+}

@@ -1,0 +1,105 @@
+/**
+ * Finds a text or a pattern in the bytes of records. A text becomes a `RegExp` of alternatives without repetition, which is matched
+ * against the bytes as Latin-1; so it is also found inside binary values. Patterns are RE2's, which takes time linear in the value.
+ */
+import { createRequire } from 'node:module'
+import { estimatedPatternSize } from '../../base/pattern-size.ts'
+import type { Search, SearchMatch } from '../../io/record-scan.ts'
+
+export type Excerpt = Omit<SearchMatch, 'field'>
+
+export interface Finder {
+  /** False if no record in these decompressed bytes can match. */
+  mayBeIn(records: Buffer): boolean
+  isIn(field: Buffer): boolean
+  /** Of a field that has a match. */
+  excerpt(field: Buffer): Excerpt
+}
+
+const instructionsMax = 10_000
+/** RE2 finds the place of a match far more slowly than the fact. */
+const locatedBytesMax = 64 * 1024
+const [beforeChars, matchChars, afterChars] = [40, 200, 160]
+const unlocated: Excerpt = { before: '', text: '', after: '' }
+
+/** A string says why the search is not valid. */
+export function finderOf(search: Search): Finder | string {
+  return search.isPattern ? patternFinder(search) : textFinder(search)
+}
+
+function textFinder({ text, matchesCase }: Search): Finder {
+  const pattern = new RegExp(Array.from(text, char => spellingsOf(char, matchesCase)).join(''))
+  const isIn = (bytes: Buffer) => pattern.test(bytes.toString('latin1'))
+  return {
+    mayBeIn: isIn,
+    isIn,
+    excerpt(field) {
+      const found = pattern.exec(field.toString('latin1'))
+      if (found === null) return unlocated
+      const [start, end] = [found.index, found.index + found[0].length]
+      // A character has four bytes at most, so what these cuts break is cut off again.
+      const before = field.toString('utf8', Math.max(start - 4 * (beforeChars + 1), 0), start)
+      return shortened(
+        before,
+        field.toString('utf8', start, end),
+        field.toString('utf8', end, end + 4 * (afterChars + 1)),
+      )
+    },
+  }
+}
+
+/** A character as UTF-8, and as the `\uXXXX` that many JSON writers put for all beyond ASCII. */
+function spellingsOf(char: string, matchesCase: boolean): string {
+  const cases = [...new Set(matchesCase ? [char] : [char, char.toLowerCase(), char.toUpperCase()])]
+  if (char < '\x80') return `[${cases.map(bytesPattern).join('')}]`
+  // Only single characters: no alternative then begins another, and the match never backtracks far.
+  const single = cases.filter(one => Array.from(one).length === 1)
+  return `(?:${single.flatMap(one => [bytesPattern(one), escapePattern(one)]).join('|')})`
+}
+
+const hex = (code: number, digits: number) => code.toString(16).padStart(digits, '0')
+
+const bytesPattern = (char: string) => Array.from(Buffer.from(char), byte => `\\x${hex(byte, 2)}`).join('')
+
+function escapePattern(char: string): string {
+  const digitsOf = (unit: string) => hex(unit.charCodeAt(0), 4).replace(/[a-f]/g, one => `[${one}${one.toUpperCase()}]`)
+  return char
+    .split('')
+    .map(unit => `\\\\u${digitsOf(unit)}`)
+    .join('')
+}
+
+function patternFinder({ text, matchesCase }: Search): Finder | string {
+  const tooComplex = 'the pattern is too complex'
+  if (estimatedPatternSize(text) > instructionsMax) return tooComplex
+  const { RE2JS, RE2JSSyntaxException } = createRequire(import.meta.url)('re2js') as typeof import('re2js')
+  let pattern: ReturnType<typeof RE2JS.compile>
+  try {
+    pattern = RE2JS.compile(text, matchesCase ? 0 : RE2JS.CASE_INSENSITIVE)
+  } catch (error) {
+    if (error instanceof RE2JSSyntaxException) return `the pattern is not valid: ${error.getDescription()}`
+    throw error
+  }
+  if (pattern.programSize() > instructionsMax) return tooComplex
+  return {
+    mayBeIn: () => true,
+    isIn: field => pattern.test(field.toString()),
+    excerpt(field) {
+      if (field.length > locatedBytesMax) return unlocated
+      const whole = field.toString()
+      const matcher = pattern.matcher(whole)
+      if (!matcher.find()) return unlocated
+      const [start, end] = [matcher.start(), matcher.end()]
+      return shortened(whole.slice(0, start), whole.slice(start, end), whole.slice(end))
+    },
+  }
+}
+
+function shortened(before: string, text: string, after: string): Excerpt {
+  const head = (all: string, chars: number) => (all.length > chars ? `${all.slice(0, chars).toWellFormed()}…` : all)
+  return {
+    before: before.length > beforeChars ? `…${before.slice(-beforeChars).toWellFormed()}` : before,
+    text: head(text, matchChars),
+    after: text.length > matchChars ? '' : head(after, afterChars),
+  }
+}
