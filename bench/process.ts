@@ -15,9 +15,25 @@ export function cpuMs(pid: number): number {
 
 /** The same to the microsecond, of the threads that are still there. */
 export function exactCpuMs(pid: number): number {
-  const threads = readdirSync(`/proc/${pid}/task`)
-  const nanoseconds = threads.map(id => Number(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8').split(' ')[0]))
-  return nanoseconds.reduce((sum, one) => sum + one, 0) / 1e6
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, id) => sum + threadCpuMs(pid, Number(id)), 0)
+}
+
+export function threadCpuMs(pid: number, threadId: number): number {
+  return Number(readFileSync(`/proc/${pid}/task/${threadId}/schedstat`, 'utf8').split(' ')[0]) / 1e6
+}
+
+/** Of the threads in which a JVM compiles; 0 for other programs. */
+export function javaCompilerCpuMs(pid: number): number {
+  const ofThread = (id: string) => {
+    try {
+      const isCompiler = /^C[12] Compiler/.test(readFileSync(`/proc/${pid}/task/${id}/comm`, 'utf8'))
+      return isCompiler ? threadCpuMs(pid, Number(id)) : 0
+    } catch {
+      // The thread has ended.
+      return 0
+    }
+  }
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, id) => sum + ofThread(id), 0)
 }
 
 export function residentBytes(pid: number): number {

@@ -6,6 +6,7 @@ export const columns = {
   tidelog: 'tidelog',
   fromLibrdkafka: 'tidelog, from librdkafka',
   release: 'release 0.1.0',
+  against: 'the other checkout',
   kafka: 'Kafka',
   syncedKafka: 'Kafka, `flush.messages=1`',
   nats: 'NATS JetStream',

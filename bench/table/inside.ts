@@ -1,9 +1,9 @@
 /**
  * Loaded into a broker's process, where SIGUSR2 begins a stretch of time and the next one ends it: then it says on standard error how long the
- * event loop stood still at most, and what is in memory after a forced collection.
+ * event loop stood still at most, and what is in memory after a forced collection. SIGURG begins and ends a count of allocated bytes.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { isMainThread } from 'node:worker_threads'
 
@@ -14,6 +14,7 @@ const codeSpace = /^(code|trusted)_/
 if (isMainThread) {
   const delay = monitorEventLoopDelay({ resolution: everyMs })
   let stretches = 0
+  countAllocations()
   process.on('SIGUSR2', () => {
     if (delay.enable()) return
     delay.disable()
@@ -26,5 +27,21 @@ if (isMainThread) {
     const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => codeSpace.test(name))
     const code = spaces.reduce((sum, { space_used_size: used }) => sum + used, 0)
     console.error(`inside ${++stretches}: ${JSON.stringify({ pauseMs, heapUsed, code, external })}`)
+  })
+}
+
+/** What was allocated is the growth of the heap, and all that collections have freed meanwhile. */
+function countAllocations(): void {
+  let profiler: GCProfiler | null = null
+  let signals = 0
+  process.on('SIGURG', () => {
+    const used = getHeapStatistics().used_heap_size
+    const freed = (profiler?.stop().statistics ?? []).reduce(
+      (sum, { beforeGC, afterGC }) => sum + beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize,
+      0,
+    )
+    profiler = profiler === null ? new GCProfiler() : null
+    profiler?.start()
+    console.error(`allocated ${++signals}: ${used + freed}`)
   })
 }

@@ -1,0 +1,111 @@
+/**
+ * One ordinary load on one node or three: CPU time of all threads and nodes, and counts for each request. The table has the same loads.
+ *
+ *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--warm 6] [--seconds 2] [--rounds 3]
+ *
+ * `--against` measures another checkout in turns with this one, or at the same time with `--together`. `--set` gives this checkout a broker
+ * config, so `--against .` compares with the default. `--profile` ends with a profile of this checkout. Needs Linux and kcat, `perf` for the
+ * kernel's counts, and Java 17 and Maven for `java` and `group`.
+ */
+import { resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { root } from '../test/support/source.ts'
+import { tempDir } from '../test/support/temp-dir.ts'
+import { type Checkout, type Deployment, deployKafka, deployTidelog } from './loads/deployments.ts'
+import { javaGroup, javaProducer, stopJava } from './loads/java.ts'
+import { singleRecords } from './loads/kafkajs.ts'
+import type { Load } from './loads/load.ts'
+import { printProfile, profiledNodeOptions, recordProfile } from './loads/profile.ts'
+import { fetchOver } from './loads/sessions.ts'
+import { cpuRow, during, measureWindow, type Opened, openLoad } from './loads/turns.ts'
+import { printMachine } from './machine.ts'
+import { columns, Figures, inDigits } from './table/figures.ts'
+
+const known: Readonly<Record<string, readonly Load[]>> = {
+  java: [javaProducer],
+  kafkajs: [singleRecords],
+  group: [javaGroup],
+  fetch: [fetchOver(10), fetchOver(1000)],
+}
+const leadInMs = 500
+const profileSeconds = 4
+
+const { values, positionals } = parseArgs({
+  options: {
+    nodes: { type: 'string', default: '1' },
+    against: { type: 'string' },
+    kafka: { type: 'boolean', default: false },
+    together: { type: 'boolean', default: false },
+    profile: { type: 'boolean', default: false },
+    set: { type: 'string', multiple: true, default: [] },
+    warm: { type: 'string', default: '6' },
+    seconds: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: '3' },
+  },
+  allowPositionals: true,
+})
+const nodes = Number(values.nodes)
+const loads = known[positionals[0] ?? '']
+
+// The programs that it starts are ended at its exit.
+process.setMaxListeners(0)
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+if (loads === undefined) {
+  console.error(`name a load: ${Object.keys(known).join(', ')}`)
+  process.exitCode = 2
+} else await main(loads)
+
+async function main(loads: readonly Load[]): Promise<void> {
+  printMachine()
+  await using stack = new AsyncDisposableStack()
+  stack.defer(stopJava)
+  const all = checkouts()
+  // A profiled V8 leaves a log in the working directory.
+  process.chdir(stack.use(await tempDir()).path)
+  const deployments = await Promise.all(all.map(async one => stack.use(await deployTidelog(one, nodes))))
+  if (values.kafka) deployments.push(stack.use(await deployKafka(nodes)))
+  const figures = new Figures()
+  let profile: string | null = null
+  for (const load of loads) profile = await measure(load, deployments, figures, load === loads.at(-1))
+  if (profile !== null) await printProfile(profile)
+  console.log(`\n${figures}\n`)
+  for (const row of loads.map(load => cpuRow(load, nodes))) {
+    for (const { column } of deployments.slice(1)) {
+      console.log(`${row}: ${inDigits(figures.ratio([row, columns.tidelog], [row, column]) as number)} × ${column}`)
+    }
+  }
+}
+
+function checkouts(): Checkout[] {
+  const set = Object.fromEntries(values.set.map(setting => setting.split(/=(.*)/)))
+  const nodeOptions = values.profile ? profiledNodeOptions : ''
+  const ours = { column: columns.tidelog, dir: root, set, nodeOptions }
+  if (values.against === undefined) return [ours]
+  return [ours, { column: columns.against, dir: resolve(values.against), nodeOptions }]
+}
+
+/** Returns the file of the profile, if it made one. */
+async function measure(load: Load, deployments: readonly Deployment[], figures: Figures, isLast: boolean) {
+  await using stack = new AsyncDisposableStack()
+  const all: Opened[] = []
+  for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
+  await during(all, () => sleep(Number(values.warm) * 1000))
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const turn of values.together ? [all] : all.map(one => [one])) {
+      await during(turn, async () => {
+        await sleep(leadInMs)
+        await Promise.all(turn.map(one => measureWindow(one, Number(values.seconds) * 1000, figures)))
+      })
+    }
+  }
+  let profile: string | null = null
+  if (values.profile && isLast) {
+    const pids = deployments[0]?.nodes.map(({ pid }) => pid) ?? []
+    await during(all.slice(0, 1), async () => {
+      profile = await recordProfile(pids, profileSeconds)
+    })
+  }
+  await Promise.all(all.map(({ clients }) => clients.verify()))
+  return profile
+}

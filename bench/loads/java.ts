@@ -1,0 +1,82 @@
+/** The two loads from Kafka's Java client. All deployments share one JVM (`java/Ordinary.java`). */
+import { JavaProgram, valueBytes } from '../java-load.ts'
+import { addressOf } from './deployments.ts'
+import { Kcat } from './kcat.ts'
+import { type Clients, expectAllConsumed, type Load, type Progress } from './load.ts'
+
+/** Like `kafka-producer-perf-test --record-size 1000 --throughput 20000`, with kcat reading at the end of the log. */
+export const javaProducer: Load = {
+  name: 'Java producer',
+  unit: { cpu: 'ms per MB', fromMsPerRecord: 1e6 / valueBytes },
+  request: 'produce request',
+  partitions: 100,
+  async open(deployment, topic) {
+    const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond: 20_000 })
+    const kcat = new Kcat(addressOf(deployment), topic)
+    return {
+      ...java,
+      async pause() {
+        await java.pause()
+        await kcat.catchUp((await java.progress()).records)
+      },
+      verify: async () => kcat.verify((await java.progress()).records),
+      async [Symbol.asyncDispose]() {
+        await kcat[Symbol.asyncDispose]()
+        await java[Symbol.asyncDispose]()
+      },
+    }
+  },
+}
+
+/** Ten members with 100 partitions each, of which one gets 100 records a second. */
+export const javaGroup: Load = {
+  name: 'group of 10',
+  unit: { cpu: 'µs per record', fromMsPerRecord: 1000 },
+  request: 'produce request',
+  partitions: 1000,
+  open: (deployment, topic) => openClients(addressOf(deployment), topic, { members: 10, recordsPerSecond: 1000 }),
+}
+
+interface Report extends Progress {
+  readonly consumed: number
+  readonly errors: number
+}
+
+async function openClients(
+  brokers: string,
+  topic: string,
+  { members, recordsPerSecond }: { readonly members: number; readonly recordsPerSecond: number },
+): Promise<Clients> {
+  await ask('open', brokers, topic, members)
+  return {
+    run: async () => void (await ask('run', brokers, recordsPerSecond)),
+    progress: () => ask('report', brokers),
+    async pause() {
+      const { errors } = await ask('pause', brokers)
+      if (errors > 0) throw new Error(`the Java clients had ${errors} errors`)
+    },
+    async verify() {
+      const { consumed, records } = await ask('report', brokers)
+      expectAllConsumed(consumed, records)
+    },
+    [Symbol.asyncDispose]: async () => void (await ask('close', brokers)),
+  }
+}
+
+let jvm: Promise<JavaProgram> | null = null
+
+async function ask(...words: readonly (string | number)[]): Promise<Report> {
+  jvm ??= JavaProgram.start('Ordinary', [])
+  const program = await jvm
+  program.send(words.join(' '))
+  const line = await program.line()
+  if (!line.startsWith('{')) throw new Error(`the Java client's ${words[0]} ${line}`)
+  return JSON.parse(line)
+}
+
+/** The next load starts another JVM. */
+export async function stopJava(): Promise<void> {
+  const program = await jvm?.catch(() => null)
+  jvm = null
+  await program?.[Symbol.asyncDispose]()
+}

@@ -1,0 +1,67 @@
+/** What all nodes of a deployment use: CPU time, bytes allocated on V8's heap, and the kernel's events where `perf` may count them. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Tidelog } from '../../test/support/tidelog.ts'
+import { cpuMs, javaCompilerCpuMs, threadCpuMs } from '../process.ts'
+import type { Deployment } from './deployments.ts'
+
+const events = {
+  'system calls': 'raw_syscalls:sys_enter',
+  'socket sends': 'sock:sock_send_length',
+  'context switches': 'context-switches',
+}
+
+/** A JVM goes on compiling for many minutes, which a broker that runs for weeks has behind it. So Kafka is not charged for that; tidelog is. */
+export function usedCpuMs({ nodes }: Deployment): number {
+  return nodes.reduce((sum, { pid }) => sum + cpuMs(pid) - javaCompilerCpuMs(pid), 0)
+}
+
+/** Without the threads of V8's compiler and collector, this settles much sooner after a start. */
+export function eventLoopCpuMs({ tidelogs }: Deployment): number {
+  return tidelogs.reduce((sum, { pid }) => sum + threadCpuMs(pid, pid), 0)
+}
+
+/** Starts counting. The returned function ends it, and gives the counts by name. */
+export async function startCounts(deployment: Deployment): Promise<() => Promise<Map<string, number>>> {
+  const stopEvents = await startEvents(deployment)
+  const before = await allocatedBytes(deployment)
+  return async () => {
+    const [counts, after] = await Promise.all([stopEvents(), allocatedBytes(deployment)])
+    return after > before ? counts.set('KB allocated', (after - before) / 1000) : counts
+  }
+}
+
+/** Counts nothing where `perf` is missing or lacks the permission. */
+async function startEvents({ nodes }: Deployment): Promise<() => Promise<Map<string, number>>> {
+  const pids = nodes.map(({ pid }) => pid).join()
+  // perf counts while `cat` runs, and the echo shows that it has begun.
+  const perf = spawn('perf', ['stat', '-x', ',', '-e', Object.values(events).join(), '-p', pids, '--', 'cat'])
+  let output = ''
+  perf.stderr.setEncoding('utf8').on('data', (text: string) => {
+    output += text
+  })
+  const closed = new Promise(resolve => perf.on('close', resolve).on('error', resolve))
+  perf.stdin.on('error', () => undefined).write('\n')
+  await Promise.race([once(perf.stdout, 'data'), closed])
+  return async () => {
+    perf.stdin.end()
+    await closed
+    const found = Object.entries(events).flatMap(([name, event]) => {
+      const count = new RegExp(`^(\\d+),,${event},`, 'm').exec(output)?.[1]
+      return count === undefined ? [] : [[name, Number(count)] as const]
+    })
+    return new Map(found)
+  }
+}
+
+const asked = new WeakMap<Tidelog, number>()
+
+async function allocatedBytes({ tidelogs }: Deployment): Promise<number> {
+  const ofNode = async (tidelog: Tidelog) => {
+    const count = (asked.get(tidelog) ?? 0) + 1
+    asked.set(tidelog, count)
+    tidelog.signal('SIGURG')
+    return Number((await tidelog.logs(new RegExp(`^allocated ${count}: (\\S+)\n`, 'm')))[1])
+  }
+  return (await Promise.all(tidelogs.map(ofNode))).reduce((sum, bytes) => sum + bytes, 0)
+}
