@@ -5,7 +5,6 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
-  int16,
   int32,
   int64,
   message,
@@ -15,27 +14,13 @@ import {
   struct,
 } from '../../wire/messages/schema.ts'
 import type { Failure, QueueDescription, Queues } from '../queues/api.ts'
+import { coded, countFields, ok, outcome } from '../queues/messages.ts'
 import type { ConnectionContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
 export const groupsPerRequestMax = 20
 
-const outcome = { errorCode: int16, message: string }
-
-/** An age of -1 is unknown. */
-const counts = struct({
-  startOffset: int64,
-  ready: int64,
-  locked: int64,
-  delayed: int64,
-  blocked: int64,
-  dead: int64,
-  expired: int64,
-  oldestAgeMs: int64,
-  deadLettersWaiting: int64,
-  deadLetterProblem: nullableString,
-  badDelayHeaders: int64,
-})
+const counts = struct({ startOffset: int64, ...countFields })
 
 export const countQueuesApi = peerApi(
   'CountQueues',
@@ -69,8 +54,6 @@ export const retryDeadLettersApi = peerApi(
 
 type SentPartition = Body<typeof countQueuesApi.response>['groups'][number]['partitions'][number]
 
-const ok = { errorCode: kafkaErrors.NONE, message: '' }
-const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 const failed = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], message: 'The request failed.' })
 const tooMany: Failure = { error: 'INVALID_REQUEST', message: `A request may name ${groupsPerRequestMax} groups.` }
 

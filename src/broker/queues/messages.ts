@@ -2,6 +2,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
@@ -21,13 +22,30 @@ import {
 import { WireReader } from '../../wire/reader.ts'
 import type { RecordHeader } from '../../wire/records.ts'
 import { WireWriter } from '../../wire/writer.ts'
-import { acknowledgementTypes, type TakenRecord } from './api.ts'
+import { acknowledgementTypes, type Failure, type TakenRecord } from './api.ts'
 
 /** Of records or acknowledgements in one request; a message may have 65,536 elements. */
 export const itemsMax = 10_000
 
 const queues = { groupId: string, topicId: uuid }
-const outcome = { errorCode: int16, message: string }
+
+export const outcome = { errorCode: int16, message: string }
+export const ok = { errorCode: kafkaErrors.NONE, message: '' }
+export const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
+
+/** The counts of a queue's partition. An age of -1 is unknown. */
+export const countFields = {
+  ready: int64,
+  locked: int64,
+  delayed: int64,
+  blocked: int64,
+  dead: int64,
+  expired: int64,
+  oldestAgeMs: int64,
+  deadLettersWaiting: int64,
+  deadLetterProblem: nullableString,
+  badDelayHeaders: int64,
+}
 
 /** Locks records for several takes, and never waits for new ones. It begins with the first of the partitions. */
 export const lockApi = peerApi(
@@ -102,7 +120,7 @@ export const acknowledgeApi = peerApi(
   }),
 )
 
-/** A queue that is not stored is described as the first take would find it. An age of -1 is unknown. */
+/** A queue that is not stored is described as the first take would find it. */
 export const describeApi = peerApi(
   'DescribeQueues',
   message({
@@ -120,16 +138,7 @@ export const describeApi = peerApi(
           ...outcome,
           startOffset: int64,
           endOffset: int64,
-          ready: int64,
-          locked: int64,
-          delayed: int64,
-          blocked: int64,
-          dead: int64,
-          expired: int64,
-          oldestAgeMs: int64,
-          deadLettersWaiting: int64,
-          deadLetterProblem: nullableString,
-          badDelayHeaders: int64,
+          ...countFields,
         }),
       ),
     },

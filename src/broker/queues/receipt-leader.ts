@@ -14,11 +14,13 @@ import { LedQueue, type Locked, searchMsMax } from './led-queue.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   type acknowledgeApi,
+  coded,
   type describeApi,
   formatReceipt,
   itemsMax,
   type LockResult,
   type lockApi,
+  ok,
   receiptActions,
   type retryApi,
   type watchApi,
@@ -39,8 +41,6 @@ const undecodedPerStep = 50
 const letterAgainMs = 20
 /** Each may read from the disk. Later scrapes look up the rest. */
 const scrapeLookUpsMax = 200
-const ok = { errorCode: kafkaErrors.NONE, message: '' }
-const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 
 export class ReceiptLeader {
   readonly #queues: LoadedQueues
