@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { withAction } from './messages.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
 import { lettersRemedy } from './trouble.ts'
 
@@ -137,4 +139,50 @@ test("a retry brings back the group's own dead records, each letter once", async
   await letters(world, 1)
   assert.deepEqual(await retry(), { error: 'NONE', retried: 1, skipped: 0 })
   assert.equal((await world.until(world.queues().retry('plain'))).error, 'INVALID_CONFIG')
+})
+
+/** A world with two dead jobs, and what a retry does that loses its node after it has locked the first letter. */
+async function withDeadJobs() {
+  const world = await start()
+  await world.add(['a', 'b'])
+  await world.acknowledge(await world.take(), 'reject')
+  await letters(world)
+  const ofLetters = { groupId: retryGroupPrefix + groupId, topicId: world.partition(0, dlq).topicId, partitions: [0] }
+  const lockFirst = async () => {
+    const takes = [{ recordsMax: 1, bytesMax: 1000 }]
+    const locked = await world.until(world.broker().queues.receipts.lock({ ...ofLetters, takes }))
+    assert.deepEqual(valuesOf(locked.takes.flat()), ['a'])
+    return locked.takes.flat()
+  }
+  return { world, ofLetters, lockFirst, retry: () => world.until(world.queues().retry(groupId)) }
+}
+
+test('a retry does not report success while a failed one keeps letters locked', async () => {
+  const { world, lockFirst, retry } = await withDeadJobs()
+  await using _ = world
+  await lockFirst()
+  const refused = await retry()
+  assert.equal(refused.error, 'REQUEST_TIMED_OUT')
+  assert.match('message' in refused ? refused.message : '', /locked by another retry.* 1 records were retried/)
+  await world.clock.run(30_000)
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 1, skipped: 0 })
+  assert.deepEqual(valuesOf(await world.take()), ['a', 'b'])
+})
+
+test('a retry takes the letters that another one gives back meanwhile', async () => {
+  const { world, ofLetters, lockFirst, retry } = await withDeadJobs()
+  await using _ = world
+  const receipts = (await lockFirst()).map(letter => withAction(letter, 'giveBack'))
+  world.clock.setTimer(500, () => void world.broker().queues.receipts.acknowledge({ ...ofLetters, receipts }))
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
+})
+
+test('a letter outlasts any number of failed retries', async () => {
+  const { world, lockFirst, retry } = await withDeadJobs()
+  await using _ = world
+  for (let failed = 0; failed < 6; failed++) {
+    await lockFirst()
+    await world.clock.run(31_000)
+  }
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
 })

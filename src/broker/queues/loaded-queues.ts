@@ -134,7 +134,9 @@ export class LoadedQueues {
   }
 
   configOf(groupId: string): ShareGroupConfig {
-    return groupConfigOf(this.#parts, groupId).share
+    const { share } = groupConfigOf(this.#parts, groupId)
+    // However often its retry fails, a dead letter stays for the next one.
+    return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
   /** The partition, if this node leads it. */

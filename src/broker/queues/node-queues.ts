@@ -67,6 +67,7 @@ export class NodeQueues {
     this.receipts = new ReceiptLeader(this.loaded, clock)
     this.#service = {
       storage,
+      clock,
       store,
       leaders: new Leaders({ storage, forwarder, local: this.receipts }),
       configOf: groupId => this.loaded.configOf(groupId),
@@ -79,7 +80,7 @@ export class NodeQueues {
       },
     }
     const fail = (error: unknown) => this.#report(error)
-    this.#letterSweep = new LetterSweep({ ...this.#service, clock, coordinated: store.local, fail })
+    this.#letterSweep = new LetterSweep({ ...this.#service, coordinated: store.local, fail })
     this.#unsubscribe = storage.onChange(() => {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
@@ -121,7 +122,7 @@ export class NodeQueues {
       for (const [other, { size }] of this.#pools) if (size === 0) this.#pools.delete(other)
       this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
     }
-    const parts = { ...this.#service, clock: this.#parts.clock, failed: (error: unknown) => this.#report(error) }
+    const parts = { ...this.#service, failed: (error: unknown) => this.#report(error) }
     const pool = new TakePool(parts, groupId, topicId)
     this.#pools.set(key, pool)
     return pool

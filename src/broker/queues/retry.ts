@@ -3,10 +3,12 @@
  *
  * The dead-letter topic is consumed as a queue itself, by an internal group. That remembers durably which letters were retried, and lets
  * two retries run at once. A letter is accepted after its record is unfinished, so a crash between the two repeats its retry.
+ * A retry succeeds only when no earlier letter is left: one that has failed may still have some locked.
  */
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
 import { addressOf, type LetterAddress } from './dead-letters.ts'
@@ -15,6 +17,7 @@ import { withAction } from './messages.ts'
 
 export interface RetryParts {
   readonly storage: Storage
+  readonly clock: Clock
   readonly leaders: Leaders
   /** Null if the caller may read that topic. */
   refuseSource(topic: string): Failure | null
@@ -29,6 +32,13 @@ interface Named {
 }
 
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
+/** A retry that runs at the same time has finished its letters by then. */
+const lockedMsMax = 2_000
+const lockedAgainMs = 100
+const lettersLocked = failure(
+  'REQUEST_TIMED_OUT',
+  'Some dead letters are locked by another retry, which is running or has failed; try again when its locks have ended.',
+)
 
 export async function retryDeadLetters(
   parts: RetryParts,
@@ -66,12 +76,40 @@ class Retry {
         this.#parts.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
       ),
     )
+    const ends = new Map<number, number>()
     for (const [index, response] of responses.entries()) {
       const told = response?.partitions[0] ?? null
-      const failed = failureIn(response) ?? failureIn(told) ?? (await this.#partition(index, told?.endOffset ?? 0))
+      const end = told?.endOffset ?? 0
+      const failed = failureIn(response) ?? failureIn(told) ?? (await this.#partition(index, end))
+      if (failed !== null) return failed
+      if (end > 0) ends.set(index, end)
+    }
+    const untilMs = this.#parts.clock.monotonicMs() + lockedMsMax
+    for (const [index, end] of ends) {
+      const failed = await this.#leftByOthers(index, end, untilMs)
       if (failed !== null) return failed
     }
     return null
+  }
+
+  /** Waits until other retries have finished the letters below `end`, and takes those that they give up. */
+  async #leftByOthers(index: number, end: number, untilMs: number): Promise<Failure | null> {
+    const { leaders, clock } = this.#parts
+    for (;;) {
+      const response = await leaders.describe({
+        ...this.#letterQueues,
+        partitions: [{ partition: index, isStored: true }],
+      })
+      const told = response?.partitions[0] ?? null
+      const unknown = failureIn(response) ?? failureIn(told)
+      if (unknown !== null || told === null) return unknown
+      // Behind an open transaction, the start stays below the end although no letter is left to take.
+      if (told.startOffset >= end || told.ready + told.locked + told.delayed === 0) return null
+      if (clock.monotonicMs() >= untilMs) return lettersLocked
+      await sleep(clock, lockedAgainMs)
+      const failed = await this.#partition(index, end)
+      if (failed !== null) return failed
+    }
   }
 
   async #partition(index: number, end: number): Promise<Failure | null> {

@@ -6,6 +6,7 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
 import {
@@ -29,6 +30,7 @@ import type { PooledTake } from './take-pool.ts'
 
 export interface QueueServiceParts {
   readonly storage: Storage
+  readonly clock: Clock
   readonly store: QueueStore
   readonly leaders: Leaders
   configOf(groupId: string): ShareGroupConfig
