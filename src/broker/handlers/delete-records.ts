@@ -59,7 +59,7 @@ function deleteFrom(
   context: RequestContext,
 ): (PartitionAnswer | Promise<PartitionAnswer>)[] {
   const found = findTopic(context, accessRules.deleteRecords, false, name, noTopicId)
-  const topic = typeof found === 'string' ? found : (refusalOf(found) ?? found)
+  const topic = typeof found === 'string' ? found : (whyNotTrimmed(found) ?? found)
   const once = new Map(asked.map(partition => [partition.partitionIndex, partition]))
   return [...once.values()].map(({ partitionIndex, offset: before }) => {
     const partition = findPartition(context, topic, partitionIndex, -1)
@@ -69,7 +69,7 @@ function deleteFrom(
 }
 
 /** Why nobody deletes records of this topic by hand; null when one may. */
-function refusalOf({ internal, settings }: Topic): KafkaErrorName | null {
+export function whyNotTrimmed({ internal, settings }: Topic): KafkaErrorName | null {
   if (internal) return 'INVALID_TOPIC_EXCEPTION'
   // What compaction keeps by key has no beginning that could be cut off.
   return settings.compacts && !settings.deletesOld ? 'POLICY_VIOLATION' : null

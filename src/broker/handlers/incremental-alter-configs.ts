@@ -24,13 +24,13 @@ export const incrementalAlterConfigs = handler({
   handle: (
     { resources, validateOnly }: IncrementalAlterConfigsRequest,
     context,
-  ): Promise<IncrementalAlterConfigsResponse> => answerChanges(resources, change, validateOnly, context),
+  ): Promise<IncrementalAlterConfigsResponse> => answerChanges(resources, alterIncrementally, validateOnly, context),
 
   failed: ({ resources }: IncrementalAlterConfigsRequest, error): IncrementalAlterConfigsResponse =>
     failChanges(resources, error),
 })
 
-const change: Change<AskedResource> = ({ configs }, overrides, rules) => {
+export const alterIncrementally: Change<AskedResource> = ({ configs }, overrides, rules) => {
   const changed = new Map(overrides)
   for (const asked of configs) {
     if (asked.configOperation === operations.delete) {

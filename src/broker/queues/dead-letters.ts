@@ -187,13 +187,26 @@ export class DeadLetterWriter {
 
 /** Null for a record that is no dead letter. */
 export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
-  const text = (name: string) => headers.findLast(({ key }) => key === headerPrefix + name)?.value?.toString() ?? ''
+  const text = (name: string) => factIn(headers, name)
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
   const originText = headers.findLast(({ key }) => key === originHeader)?.value?.toString() ?? ''
   const [, topicId, leaderEpoch] = /^([0-9a-f]{32}):(\d{1,10})$/.exec(originText) ?? []
   const origin = topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch) }
   return { groupId, topic, partition: Number(partition), offset: Number(offset), origin }
+}
+
+/** Why the letter's record is dead, as the letter says. */
+export function causeOf({ headers }: KafkaRecord): { readonly deliveries: number | null; readonly reason: string } {
+  const count = factIn(headers, 'delivery.count')
+  return {
+    deliveries: /^\d{1,9}$/.test(count) ? Number(count) : null,
+    reason: factIn(headers, 'message').slice(0, 500),
+  }
+}
+
+function factIn(headers: KafkaRecord['headers'], name: string): string {
+  return headers.findLast(({ key }) => key === headerPrefix + name)?.value?.toString() ?? ''
 }
 
 /** At least what it takes in a batch. */

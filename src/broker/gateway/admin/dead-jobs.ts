@@ -1,0 +1,112 @@
+/** The dead jobs of a queue that its next retry would bring back: its letters from where the last retry ended, oldest first. */
+import { isUtf8 } from 'node:buffer'
+import type { Offset } from '../../../base/ids.ts'
+import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
+import { accessRules, topicRules } from '../../access/api-permissions.ts'
+import { addressOf, causeOf } from '../../queues/dead-letters.ts'
+import type { RequestContext } from '../../request/context.ts'
+import type { Done, Door } from '../gateway.ts'
+import { done, refusalOf, topicFor } from './requests.ts'
+import { locate } from './targets.ts'
+import type { DeadJob, DeadJobs, Excerpt } from './types.ts'
+
+export interface DeadPage {
+  readonly limit: number
+  /** The first letter that the previous page did not look at. */
+  readonly resumeAt: DeadJob['letter'] | null
+}
+
+const excerptBytesMax = 512
+/** Of one page. Groups may share a dead-letter topic, so a page may find no job of its own. */
+const readsMax = 16
+const recordsPerRead = 500
+
+export async function deadJobs(
+  context: RequestContext,
+  door: Door,
+  groupId: string,
+  { limit, resumeAt }: DeadPage,
+): Promise<Done<DeadJobs>> {
+  const unretried = await unretriedRanges(context, groupId)
+  if (unretried.error !== 'NONE') return unretried
+  const { deadLetterTopic, ranges } = unretried
+  const jobs: DeadJob[] = []
+  const page = (next: string | null) => ({ ...done, deadLetterTopic, jobs, next })
+  let reads = 0
+  for (const { partition, start, end } of ranges.filter(range => range.partition >= (resumeAt?.partition ?? 0))) {
+    let from = partition === resumeAt?.partition ? Math.max(start, resumeAt.offset) : start
+    while (from < end) {
+      if (reads++ === readsMax || jobs.length === limit) return page(`${partition}-${from}`)
+      const ask = { topic: deadLetterTopic, partition, from: from as Offset, recordsMax: recordsPerRead }
+      const read = await door.read(ask)
+      if (read.error !== 'NONE') return { error: read.error, message: read.message }
+      door.charge(
+        'consumer_byte_rate',
+        read.records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0),
+      )
+      if (read.next <= from) break
+      from = read.next
+      for (const letter of read.records) {
+        const job = jobOf(letter, partition, groupId)
+        if (job === null || refusalOf(context, topicRules.describe, job.topic) !== null) continue
+        if (jobs.push(job) < limit) continue
+        from = letter.offset + 1
+        break
+      }
+    }
+  }
+  return page(null)
+}
+
+async function unretriedRanges(context: RequestContext, groupId: string) {
+  const refusal = refusalOf(context, accessRules.describeGroups, groupId)
+  if (refusal !== null) return refusal
+  const name = groupConfigOf(context.parts, groupId).share.deadLetters?.topic
+  if (name === undefined) {
+    const message = `The group ${groupId} has no errors.deadletterqueue.topic.name, so its dead jobs are only counted.`
+    return { error: 'INVALID_CONFIG', message } as const
+  }
+  const found = topicFor(context, topicRules.read, { name })
+  if (found.error !== 'NONE') return found
+  const { topic } = found
+  const { error, queues } = await context.parts.queueStore.summaries(retryGroupPrefix + groupId)
+  if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
+    return { error, message: 'The coordinator that knows which jobs were retried does not respond.' }
+  const retried = new Map(queues.filter(({ topicId }) => topicId === topic.id).map(one => [one.partition, one.start]))
+  const outcome = await locate(context, { topic, target: { to: 'earliest' } })
+  if (outcome.error !== 'NONE') return outcome
+  const ranges = outcome.located.map(({ partition, start, end }) => ({
+    partition,
+    start: Math.max(start, retried.get(partition) ?? 0),
+    end,
+  }))
+  return { ...done, deadLetterTopic: name, ranges }
+}
+
+/** Null for a record that is no letter of this group. */
+function jobOf(letter: KafkaRecord, letterPartition: number, groupId: string): DeadJob | null {
+  const address = addressOf(letter)
+  if (address?.groupId !== groupId) return null
+  const { topic, partition, offset } = address
+  return {
+    topic: topic.slice(0, excerptBytesMax),
+    partition,
+    offset,
+    diedAtMs: letter.timestampMs,
+    ...causeOf(letter),
+    key: excerptOf(letter.key),
+    value: excerptOf(letter.value),
+    letter: { partition: letterPartition, offset: letter.offset },
+  }
+}
+
+function excerptOf(whole: Buffer | null): Excerpt | null {
+  if (whole === null) return null
+  const encoding = isUtf8(whole) ? 'utf8' : 'hex'
+  let end = Math.min(whole.length, excerptBytesMax)
+  // Not in the middle of a character.
+  while (encoding === 'utf8' && ((whole[end] ?? 0) & 0xc0) === 0x80) end--
+  return { text: whole.toString(encoding, 0, end), encoding, bytes: whole.length, truncated: end < whole.length }
+}

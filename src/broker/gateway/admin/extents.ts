@@ -1,0 +1,72 @@
+/** How far partitions reach and how large topics are, as their leaders say. Without a leader's word, neither is known. */
+import { type NodeId, topicIdText } from '../../../base/ids.ts'
+import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionView } from '../leader-offsets.ts'
+import type { Overview } from '../overview.ts'
+import type { PartitionSummary, TopicSize } from './types.ts'
+
+export interface ExtentParts {
+  readonly overview: Overview
+  readonly nodeId: NodeId
+}
+
+/** Lacks the partitions whose leader is missing or did not respond. */
+export type Extents = ReadonlyMap<PartitionStore, PartitionView>
+
+export async function extentsOf(
+  { overview, nodeId }: ExtentParts,
+  partitions: readonly PartitionStore[],
+): Promise<Extents> {
+  const views = await overview.partitions(partitions)
+  const extents = new Map<PartitionStore, PartitionView>()
+  for (const [i, partition] of partitions.entries()) {
+    const view = views[i] ?? partition
+    // The overview falls back on this node's own replica, which may be far behind or empty.
+    if (view !== partition || (partition.leader === nodeId && partition.isReady)) extents.set(partition, view)
+  }
+  return extents
+}
+
+export function sizeOf(topic: Topic, extents: Extents): TopicSize {
+  const { name, internal, partitions, replicationFactor, settings } = topic
+  const known = partitions.flatMap(partition => extents.get(partition) ?? [])
+  const sum = (of: (view: PartitionView) => number) => (known.length < partitions.length ? null : sumOf(known.map(of)))
+  return {
+    name,
+    id: topicIdText(topic.id),
+    internal,
+    partitions: partitions.length,
+    replicationFactor,
+    compacted: settings.compacts,
+    diskless: settings.flush === 'store',
+    tiered: settings.isTiered,
+    records: sum(({ highWatermark, logStartOffset }) => highWatermark - logStartOffset),
+    bytes: sum(bytesOf),
+    unavailable: partitions.length - known.length,
+  }
+}
+
+export function summaryOf(partition: PartitionStore, extents: Extents): PartitionSummary {
+  const { index, leader, replicas, inSyncReplicas } = partition
+  const view = extents.get(partition)
+  return {
+    partition: index,
+    leader: leader < 0 ? null : leader,
+    replicas,
+    inSyncReplicas,
+    start: view?.logStartOffset ?? null,
+    end: view?.highWatermark ?? null,
+    bytes: view === undefined ? null : bytesOf(view),
+  }
+}
+
+/** Null if one of them is. */
+export function sumOf(figures: readonly (number | null)[]): number | null {
+  return figures.reduce<number | null>((sum, one) => (sum === null || one === null ? null : sum + one), 0)
+}
+
+/** By the chain, because the leader's disk may lack segments that other nodes or the object store have. */
+function bytesOf(view: PartitionView): number {
+  const retained = view.segments().filter(({ end }) => end === null || end > view.logStartOffset)
+  return retained.reduce((sum, { bytes }) => sum + bytes, 0)
+}

@@ -1,0 +1,157 @@
+/**
+ * Resets and deletes groups of every kind through Kafka's handlers. A reset has two steps: the preview turns a target into offsets, and
+ * the change stores exactly those, provided that the group is still where the preview found it.
+ */
+import { topicIdText } from '../../../base/ids.ts'
+import type { Topic } from '../../../engine/api/storage.ts'
+import { apis } from '../../../wire/api-keys.ts'
+import type { OffsetCommitResponse } from '../../../wire/messages/offset-commit.ts'
+import { accessRules, topicRules } from '../../access/api-permissions.ts'
+import { deleteGroups } from '../../handlers/delete-groups.ts'
+import { offsetCommit } from '../../handlers/offset-commit.ts'
+import { alterShareGroupOffsets } from '../../handlers/reset-share-group-offsets.ts'
+import type { RequestContext } from '../../request/context.ts'
+import type { Done, Refused } from '../gateway.ts'
+import { groupPositions, type LagParts, positionsMax } from './group-lags.ts'
+import { askCoordinator, done, outcomeOf, outdated, refusalOf, refuseStale, topicFor } from './requests.ts'
+import { locate, partitionsAt, type Wanted } from './targets.ts'
+import type { Move, ResetPreview } from './types.ts'
+
+export interface AskedReset extends Pick<Wanted, 'target' | 'indexes'> {
+  /** Every partition in which the group has a position, when left out. */
+  readonly topic?: string | undefined
+}
+
+interface Standing {
+  readonly isQueue: boolean
+  readonly members: number
+  /** By topic and partition. */
+  readonly positions: ReadonlyMap<string, ReadonlyMap<number, number>>
+}
+
+export async function previewReset(
+  context: RequestContext,
+  parts: LagParts,
+  groupId: string,
+  { topic: named, indexes, target }: AskedReset,
+): Promise<Done<ResetPreview>> {
+  const standing = await standingOf(parts, groupId)
+  if (standing.error !== 'NONE') return standing
+  const moves: ResetPreview['moves'][number][] = []
+  for (const name of named === undefined ? standing.positions.keys() : [named]) {
+    const found = topicFor(context, accessRules.listOffsets, { name })
+    if (found.error !== 'NONE') return found
+    const positions = standing.positions.get(name)
+    const chosen = named === undefined ? [...(positions?.keys() ?? [])] : indexes
+    const outcome = await locate(context, { topic: found.topic, indexes: chosen, target, positions })
+    if (outcome.error !== 'NONE') return outcome
+    const topicId = topicIdText(found.topic.id)
+    for (const { partition, start, end, offset: to } of outcome.located)
+      moves.push({ topic: name, topicId, partition, from: positions?.get(partition) ?? null, to, start, end })
+  }
+  return moves.length > positionsMax ? tooLarge : { ...done, moves, members: standing.members }
+}
+
+export async function resetGroup(
+  context: RequestContext,
+  parts: LagParts,
+  groupId: string,
+  moves: readonly Move[],
+): Promise<Done> {
+  const refusal = (await refuseStale(context)) ?? refusalOf(context, accessRules.offsetCommit, groupId)
+  if (refusal !== null) return refusal
+  const standing = await standingOf(parts, groupId)
+  if (standing.error !== 'NONE') return standing
+  if (standing.members > 0) return hasMembers(groupId)
+  const topics: MovesOfTopic[] = []
+  for (const [name, ofTopic] of Map.groupBy(moves, ({ topic }) => topic)) {
+    const checked = checkMoves(context, name, ofTopic, standing)
+    if (checked.error !== 'NONE') return checked
+    topics.push({ topic: checked.topic, moves: ofTopic })
+  }
+  const results = await (standing.isQueue ? resetQueues : commitOffsets)(context, groupId, topics)
+  const failed = (results ?? [undefined]).map(outcomeOf).find(({ error }) => error !== 'NONE') ?? done
+  // A member may have joined since the group was described.
+  return failed.error === 'UNKNOWN_MEMBER_ID' || failed.error === 'NON_EMPTY_GROUP' ? hasMembers(groupId) : failed
+}
+
+export async function deleteGroup(context: RequestContext, groupId: string): Promise<Done> {
+  const refusal = refusalOf(context, accessRules.deleteGroups, groupId)
+  if (refusal !== null) return refusal
+  const request = { api: apis.deleteGroups, handler: deleteGroups, body: { groupsNames: [groupId] } }
+  const response = await askCoordinator(context, groupId, request, ({ results }) => results)
+  const outcome = outcomeOf(response?.results[0])
+  return outcome.error === 'NON_EMPTY_GROUP' ? hasMembers(groupId) : outcome
+}
+
+async function standingOf(parts: LagParts, groupId: string): Promise<Done<Standing>> {
+  const group = await groupPositions(parts, groupId)
+  if (group === null) return { error: 'GROUP_ID_NOT_FOUND', message: `There is no group ${groupId}.` }
+  if (group === 'LOADING')
+    return { error: 'COORDINATOR_NOT_AVAILABLE', message: `The coordinator of ${groupId} does not respond.` }
+  if (group.leftOut > 0) return tooLarge
+  const positions = new Map<string, ReadonlyMap<number, number>>()
+  for (const { topic, positions: all } of group.topics) {
+    const silent = all.find(({ jobs, offset }) => jobs !== null && offset === null)
+    if (silent !== undefined)
+      return { error: 'LEADER_NOT_AVAILABLE', message: `The leader of ${topic}-${silent.partition} does not respond.` }
+    const known = all.flatMap(({ partition, offset }) => (offset === null ? [] : [[partition, offset] as const]))
+    if (known.length > 0) positions.set(topic, new Map(known))
+  }
+  return { ...done, isQueue: group.type === 'share', members: group.members.length, positions }
+}
+
+function checkMoves(context: RequestContext, name: string, moves: readonly Move[], { positions }: Standing) {
+  const ids = new Set(moves.map(({ topicId }) => topicId))
+  const found = topicFor(context, topicRules.read, { name, id: ids.size === 1 ? moves[0]?.topicId : '' })
+  if (found.error !== 'NONE') return found
+  const indexes = moves.map(({ partition }) => partition)
+  const named = partitionsAt(found.topic, indexes)
+  if (named.error !== 'NONE') return named
+  const overtaken = moves.find(({ partition, from }) => (positions.get(name)?.get(partition) ?? null) !== from)
+  if (overtaken === undefined) return found
+  return outdated(`The group has moved in ${name}-${overtaken.partition} since the preview. Nothing was changed.`)
+}
+
+interface MovesOfTopic {
+  readonly topic: Topic
+  readonly moves: readonly Move[]
+}
+
+async function commitOffsets(context: RequestContext, groupId: string, all: readonly MovesOfTopic[]) {
+  const topics = all.map(({ topic, moves }) => ({
+    name: topic.name,
+    topicId: topic.id,
+    partitions: moves.map(({ partition: partitionIndex, to: committedOffset }) => ({
+      partitionIndex,
+      committedOffset,
+      committedLeaderEpoch: -1,
+      committedMetadata: '',
+    })),
+  }))
+  const asNoMember = { generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null }
+  const body = { groupId, ...asNoMember, retentionTimeMs: -1, topics }
+  const request = { api: apis.offsetCommit, handler: offsetCommit, body }
+  const resultsIn = (response: OffsetCommitResponse) => response.topics.flatMap(({ partitions }) => partitions)
+  const response = await askCoordinator(context, groupId, request, resultsIn)
+  return response && resultsIn(response)
+}
+
+async function resetQueues(context: RequestContext, groupId: string, all: readonly MovesOfTopic[]) {
+  const topics = all.map(({ topic, moves }) => ({
+    topicName: topic.name,
+    partitions: moves.map(({ partition: partitionIndex, to: startOffset }) => ({ partitionIndex, startOffset })),
+  }))
+  const request = { api: apis.alterShareGroupOffsets, handler: alterShareGroupOffsets, body: { groupId, topics } }
+  const response = await askCoordinator(context, groupId, request, whole => [whole])
+  return response && [response, ...response.responses.flatMap(({ partitions }) => partitions)]
+}
+
+const tooLarge: Refused = {
+  error: 'POLICY_VIOLATION',
+  message: `A group with more than ${positionsMax} positions is reset with 'tidelog group seek'.`,
+}
+
+function hasMembers(groupId: string): Refused {
+  return { error: 'NON_EMPTY_GROUP', message: `The group ${groupId} has active members. Nothing was changed.` }
+}

@@ -1,0 +1,170 @@
+/**
+ * Where groups of every kind stand in their topics, and how far they are behind. Only what the caller may describe is shown or
+ * counted. A partition whose leader does not respond makes every sum that it belongs to unknown.
+ */
+import { sideBySide } from '../../../base/side-by-side.ts'
+import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
+import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
+import { within } from '../../../engine/api/deadline.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../../io/clock.ts'
+import type { Queues } from '../../queues/api.ts'
+import type { LookUps } from '../../records/record-times.ts'
+import type { GroupView } from '../group-view.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'
+import { type ExtentParts, type Extents, extentsOf, sumOf } from './extents.ts'
+import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
+
+export interface LagParts extends ExtentParts {
+  readonly queues: Queues
+  readonly clock: Clock
+}
+
+/** What the coordinator, and for a queue the leaders, said of a group. */
+interface Reported {
+  readonly view: GroupView
+  readonly members: readonly Member[]
+  readonly queues: readonly ShownQueue[]
+  /** Those that the group has a position in, or that a member is assigned. */
+  readonly partitions: ReadonlyMap<string, readonly PartitionStore[]>
+}
+
+export const positionsMax = 10_000
+/** Of one call, for all groups together. Each may read from the disk; the times are remembered. */
+const lookUpsMax = 500
+const groupsAtOnce = 16
+const groupsPerPause = 50
+/** Groups that have not been reported by then are shown as unknown. */
+const listMsMax = 3_000
+const leaderWaitMs = 1_500
+
+/** In the order of `listed`. */
+export async function groupLags(parts: LagParts, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
+  const reports = new Map<string, Reported>()
+  const lookUps = { left: lookUpsMax }
+  let isOver = false
+  const asking = sideBySide(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
+    if (isOver) return
+    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(parts.clock, 0)
+    const reported = await report(parts, groupId, lookUps)
+    if (!isOver && reported !== null && reported !== 'LOADING') reports.set(groupId, reported)
+  })
+  const asked = asking.then(() => 'asked')
+  await within(parts.clock, listMsMax, asked)
+  isOver = true
+  const extents = await extentsOf(parts, [...new Set([...reports.values()].flatMap(partitionsOf))])
+  return listed.map(({ groupId: id, type, state }) => {
+    const reported = reports.get(id)
+    if (reported === undefined) return { id, type, state, members: null, topics: [], dead: null, ...unknownLag }
+    const topics = positionsOf(reported, extents)
+    return {
+      id,
+      type,
+      state,
+      members: reported.members.length,
+      topics: topics.map(({ topic, lag, lagSeconds }) => ({ topic, lag, lagSeconds })),
+      dead: type === 'share' ? sumOf(reported.queues.map(({ dead }) => dead)) : null,
+      ...groupLagOf(reported, topics),
+    }
+  })
+}
+
+/** Null if there is no such group, or the caller may not describe it. */
+export async function groupPositions(
+  parts: LagParts,
+  id: string,
+): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic'> | 'LOADING' | null> {
+  const reported = await report(parts, id, { left: lookUpsMax })
+  if (reported === null || reported === 'LOADING') return reported
+  const { view, members } = reported
+  const { type = 'classic', state, protocol } = view.described
+  const topics = positionsOf(reported, await extentsOf(parts, partitionsOf(reported)))
+  return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupLagOf(reported, topics) }
+}
+
+async function report(parts: LagParts, groupId: string, lookUps: LookUps): Promise<Reported | 'LOADING' | null> {
+  const { overview } = parts
+  const view = await overview.group(groupId, { offsetsMax: positionsMax, lookUps })
+  if (view === null || view === 'LOADING') return view
+  const isQueue = view.described.type === 'share'
+  const counted = isQueue ? await parts.queues.describe(groupId, undefined, { waitMs: leaderWaitMs }) : null
+  if (counted !== null && counted.error !== 'NONE') return counted.error === 'GROUP_ID_NOT_FOUND' ? null : 'LOADING'
+  const members = membersOf(parts, view.described)
+  const assigned = members
+    .flatMap(({ assignment }) => assignment ?? [])
+    .flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))
+  const byTopic = Map.groupBy([...view.offsets, ...(counted?.partitions ?? []), ...assigned], ({ topic }) => topic)
+  const partitions = new Map<string, readonly PartitionStore[]>()
+  for (const name of [...byTopic.keys()].sort()) {
+    const indexes = new Set(byTopic.get(name)?.map(({ partition }) => partition))
+    const used = overview.topic(name)?.partitions.filter(({ index }) => indexes.has(index)) ?? []
+    if (used.length > 0) partitions.set(name, used)
+  }
+  return { view, members, queues: shownQueues(counted?.partitions ?? []), partitions }
+}
+
+function membersOf({ overview }: LagParts, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
+  const hasAssignments = type !== 'classic' || protocolType === 'consumer'
+  return members.map(({ memberId: id, instanceId, clientId, clientHost, assignment: bytes }) => {
+    const assignment = hasAssignments ? consumerAssignment(bytes) : null
+    const visible = assignment?.filter(({ topic }) => overview.topic(topic) !== null) ?? null
+    return { id, instanceId, clientId, clientHost: clientHost.replace(/^\//, ''), assignment: visible }
+  })
+}
+
+const partitionsOf = ({ partitions }: Reported) => [...partitions.values()].flat()
+
+function positionsOf({ view, queues, partitions }: Reported, extents: Extents): TopicPositions[] {
+  const committed = Map.groupBy(view.offsets, ({ topic }) => topic)
+  const queueOf = new Map(queues.map(queue => [queue.topic, queue]))
+  return Array.from(partitions, ([topic, used]) => {
+    const queue = queueOf.get(topic)
+    const offsets = new Map(committed.get(topic)?.map(one => [one.partition, one]))
+    const positions = used.map((store): Position => {
+      const extent = extents.get(store)
+      const place = {
+        partition: store.index,
+        start: extent?.logStartOffset ?? null,
+        end: extent?.highWatermark ?? null,
+      }
+      const counts = queue?.partitions[store.index]
+      if (counts !== undefined)
+        return { ...place, offset: counts.startOffset, jobs: jobsOf(counts), ...backlogOf(counts) }
+      const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
+      if (offset === null || place.end === null) return { ...place, offset, jobs: null, ...unknownLag }
+      const lag = Math.max(place.end - offset, 0)
+      return { ...place, offset, jobs: null, lag, lagSeconds: lag === 0 ? 0 : lagSeconds }
+    })
+    const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
+    // As in Kafka's tools, a partition without a committed offset adds nothing: the consumer may start at either end.
+    const counted = positions.filter(({ offset, jobs }) => offset !== null || jobs !== null)
+    return { topic, positions, jobs: queue === undefined ? null : jobsOf(queue), problem, ...totalOf(counted) }
+  })
+}
+
+function groupLagOf({ view }: Reported, topics: readonly TopicPositions[]): Lag {
+  if (view.leftOut > 0) return unknownLag
+  return totalOf(
+    topics.filter(({ positions, jobs }) => jobs !== null || positions.some(({ offset }) => offset !== null)),
+  )
+}
+
+const unknownLag: Lag = { lag: null, lagSeconds: null }
+
+function totalOf(lags: readonly Lag[]): Lag {
+  if (lags.length === 0) return unknownLag
+  const seconds = lags.flatMap(({ lagSeconds }) => lagSeconds ?? [])
+  return {
+    lag: sumOf(lags.map(({ lag }) => lag)),
+    lagSeconds: seconds.length < lags.length ? null : seconds.reduce((a, b) => Math.max(a, b)),
+  }
+}
+
+function jobsOf({ ready, locked, delayed, blocked, dead, expired, deadLettersWaiting }: ShownCounts): JobCounts {
+  return { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting }
+}
+
+function backlogOf({ ready, locked, delayed, blocked, deadLettersWaiting, oldestAgeMs }: ShownCounts): Lag {
+  const lag = sumOf([ready, locked, delayed, blocked, deadLettersWaiting])
+  return { lag, lagSeconds: oldestAgeMs === null ? null : oldestAgeMs / 1000 }
+}

@@ -1,0 +1,136 @@
+/**
+ * Kafka's admin requests for callers that have no Kafka connection: handled here, or at the leader or coordinator that a client would
+ * send them to. Another node trusts this one, so the caller's ACLs must be checked before a request is sent on.
+ */
+import { type NodeId, noTopicId, topicIdText } from '../../../base/ids.ts'
+import { isTransient } from '../../../coordinator/groups/share/queue-store.ts'
+import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import type { AccessRule } from '../../access/api-permissions.ts'
+import type { RequestContext } from '../../request/context.ts'
+import { findTopic } from '../../request/find-partition.ts'
+import type { Handler } from '../../request/handler.ts'
+import type { Done, Refused } from '../gateway.ts'
+
+export const timeoutMs = 30_000
+export const done = { error: 'NONE' } as const
+
+/** A topic as the caller saw it. The id tells it from a later topic of the same name. */
+export interface SeenTopic {
+  readonly name: string
+  /** Left out by a caller that means whichever topic has the name. */
+  readonly id?: string | undefined
+}
+
+export interface AdminRequest<A extends Api> {
+  readonly api: A
+  readonly handler: Handler
+  readonly body: Body<A['request']>
+}
+
+interface Coded {
+  readonly errorCode: number
+  readonly errorMessage?: string | null | undefined
+}
+
+export async function handleHere<A extends Api>(context: RequestContext, { api, handler, body }: AdminRequest<A>) {
+  return (await handler.handle(body, { ...context, version: api.request.versions[1] })) as Draft<A['response']>
+}
+
+/** Null if the coordinator does not respond; the request may have been carried out all the same. */
+export function askCoordinator<A extends Api>(
+  context: RequestContext,
+  groupId: string,
+  request: AdminRequest<A>,
+  outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
+) {
+  const { groups, storage } = context.parts
+  const coordinator = () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId)
+  return ask(context, request, coordinator, response => outcomesIn(response).some(one => isTransient(errorOf(one))))
+}
+
+/** One request to each leader. The result has the partitions of the leaders that responded. */
+export async function askLeaders<A extends Api, Result extends Coded & { readonly partitionIndex: number }>(
+  context: RequestContext,
+  partitions: readonly PartitionStore[],
+  requestFor: (indexes: readonly number[]) => AdminRequest<A>,
+  resultsIn: (response: Draft<A['response']>) => readonly Result[],
+): Promise<ReadonlyMap<number, Result>> {
+  const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => moved.has(errorOf(one)))
+  const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
+    const { topicId, index } = led[0] as PartitionStore
+    const leader = () => context.parts.storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
+    const response = await ask(context, requestFor(led.map(one => one.index)), leader, hasMoved)
+    return response === null ? [] : resultsIn(response)
+  })
+  return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
+}
+
+const moved: ReadonlySet<KafkaErrorName> = new Set([
+  'NOT_LEADER_OR_FOLLOWER',
+  'LEADER_NOT_AVAILABLE',
+  'OFFSET_NOT_AVAILABLE',
+])
+
+async function ask<A extends Api>(
+  context: RequestContext,
+  request: AdminRequest<A>,
+  leader: () => NodeId,
+  hasMoved: (response: Draft<A['response']>) => boolean,
+): Promise<Draft<A['response']> | null> {
+  const { forwarder } = context.parts
+  if (forwarder === null) return handleHere(context, request)
+  const response = await forwarder.ask({
+    api: request.api,
+    body: () => request.body as Draft<A['request']>,
+    leader,
+    hasMoved: response => hasMoved(response as Draft<A['response']>),
+    waitMs: timeoutMs,
+  })
+  return response as Draft<A['response']> | null
+}
+
+/** A change is judged by current metadata: another node may just have acknowledged one that contradicts it. */
+export async function refuseStale({ parts }: RequestContext): Promise<Refused | null> {
+  if (await parts.storage.catchUp()) return null
+  return { error: 'NOT_CONTROLLER', message: 'No majority of the nodes responds. Nothing was changed.' }
+}
+
+export function topicFor(context: RequestContext, rule: AccessRule, seen: SeenTopic): Done<{ readonly topic: Topic }> {
+  const { name, id } = seen
+  const topic = findTopic(context, rule, false, name, noTopicId)
+  if (topic === rule.refusal) return denied(rule, name)
+  if (typeof topic === 'string') return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }
+  if (id === undefined || id === topicIdText(topic.id)) return { error: 'NONE', topic }
+  return outdated(`The topic ${name} was deleted and created again. Nothing was changed.`)
+}
+
+export function refusalOf({ parts, principal }: RequestContext, rule: AccessRule, name: string): Refused | null {
+  return parts.access.check(principal, rule, name) ? null : denied(rule, name)
+}
+
+function denied({ refusal, operation, resource }: AccessRule, name: string): Refused {
+  return { error: refusal, message: `Not authorised for ${name}; that needs ${operation} on the ${resource}.` }
+}
+
+/** What the caller based its change on is no longer true. */
+export const outdated = (message: string): Refused => ({ error: 'INVALID_UPDATE_VERSION', message })
+
+export const errorOf = ({ errorCode }: Coded): KafkaErrorName => kafkaErrorName(errorCode)
+
+const sentences: Partial<Readonly<Record<KafkaErrorName, string>>> = {
+  TOPIC_DELETION_DISABLED: 'Topics cannot be deleted, because delete.topic.enable is false.',
+  REQUEST_TIMED_OUT: 'The change timed out; it may still be applied.',
+  UNKNOWN_TOPIC_ID: 'The topic was deleted meanwhile.',
+  UNKNOWN_TOPIC_OR_PARTITION: 'The topic was deleted meanwhile.',
+  GROUP_ID_NOT_FOUND: 'There is no such group.',
+}
+
+/** Without a result, the node that had to carry the request out did not respond. */
+export function outcomeOf(result: Coded | undefined): Done {
+  const error = result === undefined ? 'REQUEST_TIMED_OUT' : errorOf(result)
+  if (error === 'NONE') return done
+  return { error, message: result?.errorMessage || (sentences[error] ?? `The request failed with ${error}.`) }
+}

@@ -1,0 +1,107 @@
+/** Turns a target such as "latest" or a time into an offset of each partition, for the previews of a trim and of a reset. */
+import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import { apis } from '../../../wire/api-keys.ts'
+import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
+import { listOffsets } from '../../handlers/list-offsets.ts'
+import type { RequestContext } from '../../request/context.ts'
+import type { Done } from '../gateway.ts'
+import { askLeaders, errorOf, timeoutMs } from './requests.ts'
+import type { Target } from './types.ts'
+
+export interface Located {
+  readonly partition: number
+  readonly start: number
+  readonly end: number
+  /** From `start` to `end`. */
+  readonly offset: number
+}
+
+export interface Wanted {
+  readonly topic: Topic
+  /** All when left out. */
+  readonly indexes?: readonly number[] | undefined
+  readonly target: Target
+  /** What a shift starts from. A partition without a position is left out of a shift. */
+  readonly positions?: ReadonlyMap<number, number> | undefined
+}
+
+export async function locate(
+  context: RequestContext,
+  { topic, indexes, target, positions }: Wanted,
+): Promise<Done<{ readonly located: readonly Located[] }>> {
+  const found = partitionsAt(topic, indexes)
+  if (found.error !== 'NONE') return found
+  const offsetsAt = (timestamp: number) => listedOffsets(context, topic, found.partitions, timestamp)
+  const [starts, ends, atTime] = await Promise.all([
+    offsetsAt(listOffsetsTimes.earliest),
+    offsetsAt(listOffsetsTimes.latest),
+    target.to === 'time' ? offsetsAt(target.value) : null,
+  ])
+  const located: Located[] = []
+  for (const { index: partition } of found.partitions) {
+    const [start, end, timed] = [starts.get(partition), ends.get(partition), atTime?.get(partition)]
+    if (start === undefined || end === undefined || (atTime !== null && timed === undefined)) {
+      return { error: 'LEADER_NOT_AVAILABLE', message: `The leader of ${topic.name}-${partition} does not respond.` }
+    }
+    const offset = offsetOf(target, { start, end, timed, position: positions?.get(partition) })
+    if (offset !== null) located.push({ partition, start, end, offset: Math.min(Math.max(offset, start), end) })
+  }
+  return { error: 'NONE', located }
+}
+
+export function partitionsAt(
+  { name, partitions }: Topic,
+  indexes: readonly number[] | undefined,
+): Done<{ readonly partitions: readonly PartitionStore[] }> {
+  if (indexes === undefined) return { error: 'NONE', partitions }
+  const missing = indexes.find(index => partitions[index] === undefined)
+  if (missing !== undefined)
+    return { error: 'INVALID_REQUEST', message: `The topic ${name} has no partition ${missing}.` }
+  if (new Set(indexes).size < indexes.length)
+    return { error: 'INVALID_REQUEST', message: `A partition of ${name} is named twice.` }
+  return { error: 'NONE', partitions: indexes.flatMap(index => partitions[index] ?? []) }
+}
+
+interface Known {
+  readonly start: number
+  readonly end: number
+  /** -1 if no record is that late. */
+  readonly timed: number | undefined
+  readonly position: number | undefined
+}
+
+function offsetOf(target: Target, { start, end, timed = -1, position }: Known): number | null {
+  switch (target.to) {
+    case 'earliest':
+      return start
+    case 'latest':
+      return end
+    case 'time':
+      return timed < 0 ? end : timed
+    case 'offset':
+      return target.value
+    case 'shift':
+      return position === undefined ? null : position + target.value
+  }
+}
+
+/** Of the partitions whose leaders told them. */
+async function listedOffsets(
+  context: RequestContext,
+  { name }: Topic,
+  partitions: readonly PartitionStore[],
+  timestamp: number,
+): Promise<ReadonlyMap<number, number>> {
+  const results = await askLeaders(
+    context,
+    partitions,
+    indexes => {
+      const asked = indexes.map(partitionIndex => ({ partitionIndex, timestamp, currentLeaderEpoch: -1 }))
+      const body = { replicaId: -1, isolationLevel: 0, topics: [{ name, partitions: asked }], timeoutMs }
+      return { api: apis.listOffsets, handler: listOffsets, body }
+    },
+    ({ topics }) => topics[0]?.partitions ?? [],
+  )
+  const told = [...results.values()].filter(result => errorOf(result) === 'NONE')
+  return new Map(told.map(({ partitionIndex, offset = -1 }) => [partitionIndex, offset]))
+}

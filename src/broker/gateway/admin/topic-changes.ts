@@ -1,0 +1,113 @@
+/** Creates, grows, trims and deletes topics through Kafka's handlers. A change of a topic never reaches a later one of the same name. */
+import { noTopicId, topicIdText } from '../../../base/ids.ts'
+import { apis } from '../../../wire/api-keys.ts'
+import { accessRules } from '../../access/api-permissions.ts'
+import { createPartitions } from '../../handlers/create-partitions.ts'
+import { createTopics } from '../../handlers/create-topics.ts'
+import { deleteRecords, whyNotTrimmed } from '../../handlers/delete-records.ts'
+import { deleteTopics } from '../../handlers/delete-topics.ts'
+import type { RequestContext } from '../../request/context.ts'
+import type { Done } from '../gateway.ts'
+import {
+  askLeaders,
+  done,
+  handleHere,
+  outcomeOf,
+  refuseStale,
+  type SeenTopic,
+  timeoutMs,
+  topicFor,
+} from './requests.ts'
+import { locate, partitionsAt, type Wanted } from './targets.ts'
+import type { Cut, TrimPreview } from './types.ts'
+
+export interface AskedTopic {
+  readonly name: string
+  /** The broker's defaults when left out. */
+  readonly partitions?: number | undefined
+  readonly replicationFactor?: number | undefined
+  readonly configs: readonly { readonly name: string; readonly value: string }[]
+}
+
+export async function createTopic(context: RequestContext, asked: AskedTopic): Promise<Done<{ readonly id: string }>> {
+  const { name, partitions: numPartitions = -1, replicationFactor = -1, configs } = asked
+  const stale = await refuseStale(context)
+  if (stale !== null) return stale
+  const topics = [{ name, numPartitions, replicationFactor, assignments: [], configs }]
+  const body = { topics, timeoutMs, validateOnly: false }
+  const [made] = (await handleHere(context, { api: apis.createTopics, handler: createTopics, body })).topics
+  const outcome = outcomeOf(made)
+  return outcome.error === 'NONE' ? { ...done, id: topicIdText(made?.topicId ?? noTopicId) } : outcome
+}
+
+export async function growTopic(context: RequestContext, seen: SeenTopic, count: number): Promise<Done> {
+  const found = (await refuseStale(context)) ?? topicFor(context, accessRules.createPartitions, seen)
+  if (found.error !== 'NONE') return found
+  const body = { topics: [{ name: seen.name, count, assignments: null }], timeoutMs, validateOnly: false }
+  const { results } = await handleHere(context, { api: apis.createPartitions, handler: createPartitions, body })
+  return outcomeOf(results[0])
+}
+
+export async function deleteTopic(context: RequestContext, seen: SeenTopic): Promise<Done> {
+  const found = (await refuseStale(context)) ?? topicFor(context, accessRules.deleteTopics, seen)
+  if (found.error !== 'NONE') return found
+  const body = { topics: [{ name: null, topicId: found.topic.id }], topicNames: [], timeoutMs }
+  const { responses } = await handleHere(context, { api: apis.deleteTopics, handler: deleteTopics, body })
+  return outcomeOf(responses[0])
+}
+
+export async function previewTrim(
+  context: RequestContext,
+  name: string,
+  wanted: Pick<Wanted, 'target' | 'indexes'>,
+): Promise<Done<TrimPreview>> {
+  const found = trimmable(topicFor(context, accessRules.listOffsets, { name }))
+  if (found.error !== 'NONE') return found
+  const outcome = await locate(context, { ...wanted, topic: found.topic })
+  if (outcome.error !== 'NONE') return outcome
+  const partitions = outcome.located.map(({ offset: before, ...range }) => ({ ...range, before }))
+  return { ...done, id: topicIdText(found.topic.id), partitions }
+}
+
+/** Every cut is checked before the first is made. Only a failing leader can leave the trim incomplete. */
+export async function trimTopic(context: RequestContext, seen: SeenTopic, cuts: readonly Cut[]): Promise<Done> {
+  const find = () => trimmable(topicFor(context, accessRules.deleteRecords, seen))
+  const found = (await refuseStale(context)) ?? find()
+  if (found.error !== 'NONE') return found
+  const { topic } = found
+  const indexes = cuts.map(({ partition }) => partition)
+  const named = partitionsAt(topic, indexes)
+  if (named.error !== 'NONE') return named
+  const ends = await locate(context, { topic, indexes, target: { to: 'latest' } })
+  if (ends.error !== 'NONE') return ends
+  const before = new Map(cuts.map(cut => [cut.partition, cut.before]))
+  const short = ends.located.find(({ partition, end }) => (before.get(partition) ?? 0) > end)
+  if (short !== undefined) {
+    const message = `${topic.name}-${short.partition} ends at offset ${short.end}. Nothing was deleted.`
+    return { error: 'OFFSET_OUT_OF_RANGE', message }
+  }
+  // DeleteRecords names the topic, and time has passed.
+  const still = find()
+  if (still.error !== 'NONE') return still
+  const results = await askLeaders(
+    context,
+    named.partitions,
+    led => {
+      const partitions = led.map(partitionIndex => ({ partitionIndex, offset: before.get(partitionIndex) ?? 0 }))
+      const body = { topics: [{ name: topic.name, partitions }], timeoutMs }
+      return { api: apis.deleteRecords, handler: deleteRecords, body }
+    },
+    ({ topics }) => topics[0]?.partitions ?? [],
+  )
+  const failures = indexes.map(index => outcomeOf(results.get(index))).filter(outcome => outcome.error !== 'NONE')
+  const [first] = failures
+  if (first === undefined) return done
+  const trimmed = `${indexes.length - failures.length} of ${indexes.length} partitions were trimmed.`
+  return { error: first.error, message: `${first.message} ${trimmed}` }
+}
+
+function trimmable(found: ReturnType<typeof topicFor>): typeof found {
+  if (found.error !== 'NONE' || whyNotTrimmed(found.topic) === null) return found
+  const why = found.topic.internal ? 'is internal' : 'is compacted, and its cleanup.policy lacks delete'
+  return { error: 'POLICY_VIOLATION', message: `The topic ${found.topic.name} ${why}, so it cannot be trimmed.` }
+}

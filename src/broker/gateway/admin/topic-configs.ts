@@ -1,0 +1,75 @@
+/**
+ * Shows and changes the configs of a topic. A change names the values that its author saw. They are compared inside the step that the
+ * metadata commits for one version of the topic, so of two authors of one config the second is refused, whichever nodes they use.
+ */
+import { topicIdText } from '../../../base/ids.ts'
+import { topicDefinition } from '../../../config/configs.ts'
+import { accessRules } from '../../access/api-permissions.ts'
+import { answerChanges, type Change, configOperations } from '../../admin/config-changes.ts'
+import { resourceTypes } from '../../admin/config-resources.ts'
+import { type ConfigSource, describeTopicConfigs } from '../../admin/described-configs.ts'
+import { alterIncrementally } from '../../handlers/incremental-alter-configs.ts'
+import type { RequestContext } from '../../request/context.ts'
+import { storageNodeCount } from '../../request/replica-placement.ts'
+import type { Done } from '../gateway.ts'
+import { done, outcomeOf, outdated, refuseStale, type SeenTopic, topicFor } from './requests.ts'
+import type { ConfigChange, ShownConfig, TopicConfigs } from './types.ts'
+
+const sources = { 1: 'topic', 2: 'node', 3: 'cluster', 4: 'broker', 5: 'default' } as const satisfies Record<
+  ConfigSource,
+  ShownConfig['source']
+>
+
+export async function describeConfigs(context: RequestContext, name: string): Promise<Done<TopicConfigs>> {
+  const { configs: broker, storage } = context.parts
+  // Without a majority, the response has what this node knows.
+  await storage.catchUp()
+  const found = topicFor(context, accessRules.describeConfigs, { name })
+  if (found.error !== 'NONE') return found
+  const { topic } = found
+  const nodes = storageNodeCount(storage)
+  const inherited = describeTopicConfigs(
+    broker,
+    { replicationFactor: topic.replicationFactor, configs: new Map() },
+    nodes,
+  )
+  const configs = describeTopicConfigs(broker, topic, nodes).map(({ name, value, source, readOnly, doc }, i) => ({
+    name,
+    value,
+    source: sources[source],
+    inherited: inherited[i]?.value ?? null,
+    type: topicDefinition(name)?.type ?? 'string',
+    oneOf: topicDefinition(name)?.oneOf ?? null,
+    readOnly,
+    help: doc,
+  }))
+  return { ...done, id: topicIdText(topic.id), configs }
+}
+
+export async function changeConfigs(
+  context: RequestContext,
+  seen: SeenTopic,
+  changes: readonly ConfigChange[],
+): Promise<Done> {
+  const stale = await refuseStale(context)
+  if (stale !== null) return stale
+  // The comparison would tell a caller what the configs are; ALTER_CONFIGS includes DESCRIBE_CONFIGS.
+  const find = () => topicFor(context, accessRules.incrementalAlterConfigs, seen)
+  const found = find()
+  if (found.error !== 'NONE') return found
+  const configs = changes.map(({ name, to: value }) => ({
+    name,
+    value,
+    configOperation: value === null ? configOperations.delete : configOperations.set,
+  }))
+  const resource = { resourceType: resourceTypes.topic, resourceName: seen.name, configs }
+  const change: Change<typeof resource> = (asked, own, rules) => {
+    const current = find()
+    if (current.error !== 'NONE') return current
+    const overtaken = changes.find(({ name, from }) => (own.get(name) ?? null) !== from)
+    if (overtaken === undefined) return alterIncrementally(asked, own, rules)
+    const now = own.has(overtaken.name) ? `set to '${own.get(overtaken.name)}'` : 'reset'
+    return outdated(`${overtaken.name.slice(0, 100)} was ${now} by another client meanwhile. Nothing was changed.`)
+  }
+  return outcomeOf((await answerChanges([resource], change, false, context)).responses[0])
+}
