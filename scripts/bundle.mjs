@@ -1,10 +1,11 @@
 // Makes the programs of dist/ out of the sources: a broker needs 600 of those, and starts in half the time with a few files. They lie side
 // by side in one folder, so that each finds the others whichever of them it has become a part of.
-import { copyFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
+import { consoleFiles } from './console.mjs'
 
 const entries = {
   index: 'index',
@@ -58,3 +59,8 @@ await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
 await bundle({ names: ['index', 'testing', 'queue'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
+
+mkdirSync(join(root, 'dist', 'console'), { recursive: true })
+for (const [name, content] of Object.entries(await consoleFiles())) {
+  writeFileSync(join(root, 'dist', 'console', name), content)
+}

@@ -36,6 +36,8 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   client: ['base', 'io', 'wire', 'platform'],
   embed: [...pure, 'platform', 'server', 'client'],
   cli: [...pure, 'platform', 'server', 'sim'],
+  // It runs in the browser, and shares only the types of responses with the broker.
+  console: [],
 }
 
 /** Files beside the modules: the entry points for programs that embed tidelog. */
@@ -124,7 +126,7 @@ describe('the code base', () => {
       const target = targetOf(source, entry)
       if (from === null || target === null) return null
       const to = moduleOf(target)
-      if (to === from) return null
+      if (to === from || (from === 'console' && entry.isTypeOnly)) return null
       if (to !== null && modules[from]?.includes(to)) return null
       return `${from} imports ${target}; it may import from ${modules[from]?.join(', ') || 'nothing'}`
     })
@@ -171,10 +173,13 @@ describe('the code base', () => {
       const { specifier } = entry
       const target = targetOf(source, entry)
       if (target !== null) return existsSync(join(root, target)) ? null : `imports ${specifier}, which is no file`
+      // The console's libraries are bundled, so a package needs none of them installed.
+      const isBundled = moduleOf(source.path) === 'console' && !isTest(source.path)
+      if (isBundled && isBuiltin(specifier)) return `imports ${specifier}, which no browser has`
       if (isBuiltin(specifier)) return specifier.startsWith('node:') ? null : `imports ${specifier} without node:`
       const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
       if (dependencies.has(name)) return null
-      const mayUseDev = isTest(source.path) || !source.path.startsWith('src/')
+      const mayUseDev = isBundled || isTest(source.path) || !source.path.startsWith('src/')
       if (mayUseDev && devDependencies.has(name)) return null
       return `imports ${name}, which package.json does not have under dependencies`
     })

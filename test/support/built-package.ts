@@ -7,7 +7,7 @@ import { type TempDir, tempDir } from './temp-dir.ts'
 
 export async function builtPackage(): Promise<TempDir> {
   const dir = await tempDir()
-  for (const name of ['package.json', 'bin', 'scripts/bundle.mjs']) {
+  for (const name of ['package.json', 'bin', 'scripts/bundle.mjs', 'scripts/console.mjs']) {
     cpSync(join(root, name), join(dir.path, name), { recursive: true })
   }
   for (const name of ['src', 'node_modules']) symlinkSync(join(root, name), join(dir.path, name))

@@ -28,7 +28,7 @@ export interface Source {
 /** Every TypeScript file under a folder. */
 export function sourcesIn(folder: string): Source[] {
   return filesIn(folder)
-    .filter(path => path.endsWith('.ts'))
+    .filter(path => /\.tsx?$/.test(path))
     .map(path => parseSource(path, readFileSync(join(root, path), 'utf8')))
 }
 

@@ -1,0 +1,4 @@
+/** Login, users and ACLs. */
+import type { Subject } from '../core/subjects.ts'
+
+export const access: Subject = {}

@@ -1,0 +1,4 @@
+/** The overview, the nodes and the segment chains. */
+import type { Subject } from '../core/subjects.ts'
+
+export const cluster: Subject = {}

@@ -1,0 +1,121 @@
+/** The client of `/api/v1`. Every failure is an `ApiProblem`, which says in words what happened. */
+import { type Query, queryText } from './router.ts'
+import { sessionToken } from './session.ts'
+import { Store } from './store.ts'
+
+export class ApiProblem extends Error {
+  override readonly name = 'ApiProblem'
+  /** One of the API's error codes, or `UNREACHABLE` if no response came. */
+  readonly code: string
+  readonly hint: string
+  /** 0 if no response came. */
+  readonly status: number
+  /** The whole error response, for errors that have more fields. */
+  readonly body: unknown
+
+  constructor(code: string, message: string, hint = '', status = 0, body: unknown = null) {
+    super(message)
+    this.code = code
+    this.hint = hint
+    this.status = status
+    this.body = body
+  }
+}
+
+export interface RequestOptions {
+  readonly method?: string
+  /** Sent as JSON. */
+  readonly body?: unknown
+  readonly signal?: AbortSignal | undefined
+  /** How long the node may take to begin its response. */
+  readonly timeoutMs?: number
+}
+
+/** Since when the node has not responded; null while it does. */
+export const unreachableSinceMs = new Store<number | null>(null)
+/** Counts the responses that asked for a login. */
+export const loginsRequired = new Store(0)
+/** Counts the calls of `refresh`. */
+export const refreshes = new Store(0)
+
+/** Makes every `useApi` on the screen load again. */
+export const refresh = (): void => refreshes.set(refreshes.value + 1)
+
+/** `apiPath(['topics', name], { limit: 50 })` is `topics/<encoded name>?limit=50`. */
+export function apiPath(segments: readonly (string | number)[], query: Query = {}): string {
+  return `${segments.map(encodeURIComponent).join('/')}${queryText(query)}`
+}
+
+/** Relative to the page, so that it works behind a proxy's path prefix. */
+export const apiUrl = (path: string): string => `api/v1/${path}`
+
+export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
+  return jsonOf<T>(await request(path, { signal }), signal)
+}
+
+/** Sends JSON, with POST unless the options name another method. */
+export async function post<T>(path: string, body: unknown = {}, options: RequestOptions = {}): Promise<T> {
+  return jsonOf<T>(await request(path, { method: 'POST', timeoutMs: 60_000, ...options, body }), options.signal)
+}
+
+/** Returns a successful response whose body is still unread. */
+export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
+  const { method = 'GET', body, signal, timeoutMs = 15_000 } = options
+  const late = new AbortController()
+  const timer = setTimeout(() => late.abort(), timeoutMs)
+  let response: Response
+  try {
+    response = await fetch(apiUrl(path), {
+      method,
+      headers: {
+        'x-tidelog-console': '1',
+        ...authorization(),
+        ...(body !== undefined && { 'content-type': 'application/json' }),
+      },
+      body: body === undefined ? null : JSON.stringify(body),
+      signal: signal ? AbortSignal.any([signal, late.signal]) : late.signal,
+    })
+  } catch (error) {
+    throw signal?.aborted ? error : unreachable(method)
+  } finally {
+    clearTimeout(timer)
+  }
+  if (!response.ok) throw await problemIn(response, method)
+  unreachableSinceMs.set(null)
+  return response
+}
+
+export function problemOf(error: unknown): ApiProblem {
+  if (error instanceof ApiProblem) return error
+  return new ApiProblem('FAILED', error instanceof Error ? error.message : String(error))
+}
+
+function authorization(): { authorization?: string } {
+  const token = sessionToken()
+  return token === null ? {} : { authorization: `Session ${token}` }
+}
+
+async function jsonOf<T>(response: Response, signal: AbortSignal | undefined): Promise<T> {
+  const text = await response.text().catch(error => {
+    throw signal?.aborted ? error : unreachable('GET')
+  })
+  return (text === '' ? null : JSON.parse(text)) as T
+}
+
+async function problemIn(response: Response, method: string): Promise<ApiProblem> {
+  const body = await response.json().catch(() => null)
+  // A proxy responded in the node's place.
+  if (typeof body?.code !== 'string') {
+    if (response.status >= 502) return unreachable(method)
+    return new ApiProblem('FAILED', `the request failed with status ${response.status}`, '', response.status)
+  }
+  unreachableSinceMs.set(null)
+  if (body.code === 'LOGIN_REQUIRED') loginsRequired.set(loginsRequired.value + 1)
+  return new ApiProblem(body.code, String(body.message), String(body.hint ?? ''), response.status, body)
+}
+
+function unreachable(method: string): ApiProblem {
+  unreachableSinceMs.set(unreachableSinceMs.value ?? Date.now())
+  const hint = method === 'GET' ? 'check that it is running' : 'the change may have been made; check before you retry'
+  return new ApiProblem('UNREACHABLE', 'the node does not respond', hint)
+}

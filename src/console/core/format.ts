@@ -1,0 +1,92 @@
+/** Numbers and times as the console writes them. A value that is not known (null or undefined) is a dash, never zero. */
+
+type Figure = number | null | undefined
+
+export const unknown = '–'
+
+const whole = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
+const short = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 3 })
+const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+
+const known =
+  (format: (value: number) => string) =>
+  (value: Figure): string =>
+    value == null || !Number.isFinite(value) ? unknown : format(value)
+
+/** 1,234,567 */
+export const count = known(value => whole.format(value))
+
+/** 1.23M */
+export const compact = known(value => short.format(Math.abs(value) < 10 ? Math.round(value * 100) / 100 : value))
+
+/** 1.5 MiB */
+export const bytes = known(value => {
+  let scaled = value
+  let unit = 0
+  for (; Math.abs(scaled) >= 999.5 && unit < byteUnits.length - 1; unit++) scaled /= 1024
+  return `${Number(scaled.toFixed(unit === 0 || scaled >= 100 ? 0 : 1))} ${byteUnits[unit]}`
+})
+
+/** 1.2K/s */
+export const rate = known(value => `${compact(value)}/s`)
+
+/** 1.5 MiB/s */
+export const byteRate = known(value => `${bytes(value)}/s`)
+
+/** 0.42 is 42% */
+export const percent = known(value => `${Math.round(value * 100)}%`)
+
+/** Of milliseconds: 250 ms, 12 s, 3 min, 2 h 5 min, 7 d */
+export const duration = known(ms => {
+  if (ms === 0) return '0 s'
+  if (ms < 999.5) return `${Math.round(ms)} ms`
+  if (ms < 10_000) return `${Number((ms / 1000).toFixed(1))} s`
+  const seconds = Math.floor(ms / 1000)
+  if (seconds < 60) return `${seconds} s`
+  if (seconds < 3600) return twoUnits(seconds, 60, 'min', 's')
+  if (seconds < 86_400) return twoUnits(Math.floor(seconds / 60), 60, 'h', 'min')
+  return twoUnits(Math.floor(seconds / 3600), 24, 'd', 'h')
+})
+
+function twoUnits(value: number, per: number, large: string, small: string): string {
+  const [first, rest] = [Math.floor(value / per), value % per]
+  return `${count(first)} ${large}${rest === 0 || first >= 10 ? '' : ` ${rest} ${small}`}`
+}
+
+/** 3 min ago; in 20 s */
+export function ago(atMs: Figure, nowMs = Date.now()): string {
+  if (atMs == null) return unknown
+  const distance = Math.abs(nowMs - atMs)
+  if (distance < 2_000) return 'just now'
+  const text = duration(Math.floor(distance / 1000) * 1000).replace(/^(\S+ \S+) .*/, '$1')
+  return atMs < nowMs ? `${text} ago` : `in ${text}`
+}
+
+const padded = (value: number, length = 2) => String(value).padStart(length, '0')
+
+/** 14:03:09, in the browser's time zone */
+export const clockTime = known(ms => {
+  const date = new Date(ms)
+  return `${padded(date.getHours())}:${padded(date.getMinutes())}:${padded(date.getSeconds())}`
+})
+
+/** 2026-03-01 14:03:09, in the browser's time zone. A producer may set a timestamp that is no date; it stays a number. */
+export function dateTime(ms: Figure, { millis = false } = {}): string {
+  if (ms == null) return unknown
+  const date = new Date(ms)
+  if (Number.isNaN(date.getTime())) return String(ms)
+  const day = `${date.getFullYear()}-${padded(date.getMonth() + 1)}-${padded(date.getDate())}`
+  return `${day} ${clockTime(ms)}${millis ? `.${padded(date.getMilliseconds(), 3)}` : ''}`
+}
+
+/** 1 topic; 1,200 topics */
+export const plural = (value: number, one: string, many = `${one}s`): string =>
+  `${count(value)} ${value === 1 ? one : many}`
+
+/** The API's messages begin in lower case and have no full stop. */
+export function sentence(text: string): string {
+  if (text === '') return ''
+  // A name such as retention.ms keeps its spelling.
+  const begun = /^[a-z]+[ ,:]/.test(text) ? text[0]!.toUpperCase() + text.slice(1) : text
+  return /[.?!]$/.test(begun) ? begun : `${begun}.`
+}

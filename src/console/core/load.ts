@@ -1,0 +1,119 @@
+/** Hooks that load data and run changes. Loading ends with the component, and pauses while the browser tab is hidden. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { type ApiProblem, get, problemOf, refresh, refreshes } from './api.ts'
+
+export interface Loading<T> {
+  /** The last result; it stays while a later attempt fails for a passing reason. */
+  readonly data: T | undefined
+  /** Of the last attempt. */
+  readonly problem: ApiProblem | null
+  readonly reload: () => void
+}
+
+export interface LoadOptions {
+  /** Loads again so long after each response. */
+  readonly everyMs?: number | undefined
+  /** Keeps showing the last result while that of a new key loads, as for a filter or a page. */
+  readonly keep?: boolean
+}
+
+const retryMs = 2_000
+
+/** GETs a path below `/api/v1/`; null loads nothing. */
+export function useApi<T>(path: string | null, options: LoadOptions = {}): Loading<T> {
+  return useLoad(path, signal => get<T>(path!, signal), options)
+}
+
+/** For data that takes several requests. It starts anew when `key` changes. */
+export function useLoad<T>(
+  key: string | null,
+  load: (signal: AbortSignal) => Promise<T>,
+  { everyMs, keep = false }: LoadOptions = {},
+): Loading<T> {
+  const [state, setState] = useState<{ key: string | null; data?: T | undefined; problem?: ApiProblem }>({ key })
+  const latest = useRef(load)
+  latest.current = load
+  const restart = useRef(() => {})
+
+  useEffect(() => {
+    if (key === null) return
+    let attempt = new AbortController()
+    let timer: ReturnType<typeof setTimeout> | undefined
+    let isDue = false
+    const stop = () => {
+      attempt.abort()
+      clearTimeout(timer)
+    }
+    const run = async () => {
+      stop()
+      isDue = false
+      attempt = new AbortController()
+      const { signal } = attempt
+      let waitMs = everyMs
+      try {
+        const data = await latest.current(signal)
+        if (!signal.aborted) setState({ key, data })
+      } catch (error) {
+        if (signal.aborted) return
+        const problem = problemOf(error)
+        const passes = isPassing(problem)
+        if (passes) waitMs = retryMs
+        setState(last => ({ key, data: passes && last.key === key ? last.data : undefined, problem }))
+      }
+      if (signal.aborted || waitMs === undefined) return
+      timer = setTimeout(() => {
+        isDue = true
+        runIfDue()
+      }, waitMs)
+    }
+    const runIfDue = () => {
+      if (isDue && !document.hidden) run()
+    }
+    restart.current = run
+    document.addEventListener('visibilitychange', runIfDue)
+    const unsubscribe = refreshes.subscribe(run)
+    run()
+    return () => {
+      stop()
+      unsubscribe()
+      document.removeEventListener('visibilitychange', runIfDue)
+      restart.current = () => {}
+    }
+  }, [key, everyMs])
+
+  const isCurrent = state.key === key
+  return {
+    data: isCurrent || keep ? state.data : undefined,
+    problem: isCurrent ? (state.problem ?? null) : null,
+    reload: () => restart.current(),
+  }
+}
+
+const isPassing = ({ code, status }: ApiProblem) => code === 'UNREACHABLE' || status === 429 || status === 503
+
+export interface Action {
+  /** Resolves to whether the work succeeded, and never rejects. After a success, the screen's data is loaded again. */
+  readonly run: (work: () => unknown) => Promise<boolean>
+  readonly isBusy: boolean
+  readonly problem: ApiProblem | null
+}
+
+export function useAction(): Action {
+  const [isBusy, setBusy] = useState(false)
+  const [problem, setProblem] = useState<ApiProblem | null>(null)
+  const run = async (work: () => unknown) => {
+    setBusy(true)
+    setProblem(null)
+    try {
+      await work()
+      refresh()
+      return true
+    } catch (error) {
+      setProblem(problemOf(error))
+      return false
+    } finally {
+      setBusy(false)
+    }
+  }
+  return { run, isBusy, problem }
+}

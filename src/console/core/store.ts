@@ -1,0 +1,37 @@
+/** A value outside the component tree that components can follow. */
+import { useLayoutEffect, useState } from 'preact/hooks'
+
+export class Store<T> {
+  #value: T
+  readonly #listeners = new Set<() => void>()
+
+  constructor(value: T) {
+    this.#value = value
+  }
+
+  get value(): T {
+    return this.#value
+  }
+
+  set(value: T): void {
+    if (Object.is(value, this.#value)) return
+    this.#value = value
+    for (const listener of [...this.#listeners]) listener()
+  }
+
+  /** Returns a function that removes the listener. */
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+}
+
+export function useStore<T>(store: Store<T>): T {
+  const [, setSeen] = useState(() => store.value)
+  useLayoutEffect(() => {
+    const update = () => setSeen(() => store.value)
+    update()
+    return store.subscribe(update)
+  }, [store])
+  return store.value
+}

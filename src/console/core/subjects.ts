@@ -1,0 +1,52 @@
+/** What each subject (a folder beside this one) adds to the console. Subjects meet here instead of importing each other. */
+import type { ComponentChildren, ComponentType } from 'preact'
+import type { IconName } from './icons.ts'
+import type { Params } from './router.ts'
+
+export interface Screen {
+  /** As `/topics/:name/:tab?`. The first screen that fits is shown. */
+  readonly path: string
+  readonly component: ComponentType<{ readonly params: Params }>
+}
+
+export interface NavItem {
+  readonly label: string
+  /** The first segment of its screens' paths; empty for the overview. */
+  readonly segment: string
+  readonly icon: IconName
+  /** Pressed after `g`. */
+  readonly key: string
+  readonly order: number
+}
+
+/** A tab of a topic's page, at `/topics/<name>/<id>`. */
+export interface TopicTab {
+  readonly id: string
+  readonly label: string
+  readonly order: number
+  readonly component: ComponentType<{ readonly topic: string }>
+}
+
+export interface Subject {
+  readonly screens?: readonly Screen[]
+  readonly nav?: readonly NavItem[]
+  readonly topicTabs?: readonly TopicTab[]
+  /** Wraps the whole console, and may show a login page instead. */
+  readonly Gate?: ComponentType<{ readonly children: ComponentChildren }>
+  /** Shown at the foot of the navigation. */
+  readonly Account?: ComponentType
+}
+
+let registered: readonly Subject[] = []
+
+export function register(subjects: readonly Subject[]): void {
+  registered = subjects
+}
+
+const byOrder = (a: { order: number }, b: { order: number }) => a.order - b.order
+
+export const screens = () => registered.flatMap(subject => subject.screens ?? [])
+export const navItems = () => registered.flatMap(subject => subject.nav ?? []).sort(byOrder)
+export const topicTabs = () => registered.flatMap(subject => subject.topicTabs ?? []).sort(byOrder)
+export const gate = () => registered.find(subject => subject.Gate)?.Gate
+export const account = () => registered.find(subject => subject.Account)?.Account

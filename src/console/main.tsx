@@ -1,0 +1,13 @@
+/** The console's entry point: registers the subjects and draws the frame. */
+import { render } from 'preact'
+import { access } from './access/index.tsx'
+import { cluster } from './cluster/index.tsx'
+import { register } from './core/subjects.ts'
+import { applyTheme } from './core/theme.ts'
+import { App } from './frame/app.tsx'
+import { records } from './records/index.tsx'
+import { topics } from './topics/index.tsx'
+
+register([cluster, topics, records, access])
+applyTheme()
+render(<App />, document.getElementById('app')!)

@@ -1,0 +1,4 @@
+/** Reading, searching and producing records. */
+import type { Subject } from '../core/subjects.ts'
+
+export const records: Subject = {}

@@ -1,0 +1,4 @@
+/** Topics, groups and queues. */
+import type { Subject } from '../core/subjects.ts'
+
+export const topics: Subject = {}

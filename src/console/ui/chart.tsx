@@ -1,0 +1,155 @@
+/** Figures over time: a chart with axes, and a sparkline for a table's row. Both say in words what they show. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import uPlot from 'uplot'
+import { clockTime, compact } from '../core/format.ts'
+import { useStore } from '../core/store.ts'
+import { theme } from '../core/theme.ts'
+
+/** Null is a value that is not known, and leaves a gap. */
+type Values = readonly (number | null)[]
+
+export interface Series {
+  readonly label: string
+  readonly values: Values
+  /** Any CSS colour, as `nodeColor(2)`. */
+  readonly color?: string
+}
+
+export interface ChartProps {
+  readonly label: string
+  /** Ascending, one for each value. */
+  readonly timesMs: readonly number[]
+  readonly series: readonly Series[]
+  readonly format?: (value: number | null) => string
+  readonly height?: number
+}
+
+const colorOf = ({ color }: Series, index: number) => color ?? `var(--series-${(index % 3) + 1})`
+
+export function Chart({ label, timesMs, series, format = compact, height = 160 }: ChartProps) {
+  const element = useRef<HTMLDivElement>(null)
+  const plot = useRef<uPlot | null>(null)
+  const [pointed, setPointed] = useState<number | null>(null)
+  const data = [timesMs, ...series.map(({ values }) => values)] as unknown as uPlot.AlignedData
+  const latestFormat = useRef(format)
+  latestFormat.current = format
+
+  useEffect(() => {
+    const parent = element.current!
+    const options = optionsOf(parent, series, value => latestFormat.current(value), setPointed)
+    const made = new uPlot({ ...options, width: parent.clientWidth, height }, data, parent)
+    const observer = new ResizeObserver(() => made.setSize({ width: parent.clientWidth, height }))
+    observer.observe(parent)
+    plot.current = made
+    return () => {
+      observer.disconnect()
+      made.destroy()
+    }
+  }, [useStore(theme), height, series.map(colorOf).join()])
+  useEffect(() => plot.current?.setData(data), [timesMs, series])
+
+  const at = pointed ?? timesMs.length - 1
+  const summary = series.map(one => `${one.label}: ${summaryOf(one.values, format)}`).join('. ')
+  return (
+    <div class="chart">
+      <div class="chart-legend">
+        {series.map((one, index) => (
+          <span key={one.label} class="chart-key" style={{ '--color': colorOf(one, index) }}>
+            {one.label} <strong>{format(one.values[at] ?? null)}</strong>
+          </span>
+        ))}
+        {pointed !== null && <span class="chart-time">{clockTime(timesMs[at])}</span>}
+      </div>
+      <div
+        ref={element}
+        class="chart-plot"
+        style={{ height: `${height}px` }}
+        role="img"
+        aria-label={`${label}. ${summary}.`}
+      />
+    </div>
+  )
+}
+
+function optionsOf(
+  parent: HTMLElement,
+  series: readonly Series[],
+  format: (value: number) => string,
+  onPoint: (index: number | null) => void,
+): Omit<uPlot.Options, 'width' | 'height'> {
+  // A canvas knows no CSS variables.
+  const resolved = (color: string) => {
+    parent.style.color = color
+    return getComputedStyle(parent).color
+  }
+  const [text, line] = [resolved('var(--muted)'), resolved('var(--line)')]
+  const axis = { stroke: () => text, font: `11px ${getComputedStyle(parent).fontFamily}`, ticks: { show: false } }
+  return {
+    ms: 1,
+    padding: [8, 8, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false, y: false } },
+    hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
+    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    axes: [
+      {
+        ...axis,
+        size: 24,
+        space: 80,
+        grid: { show: false },
+        values: (_plot, times, _axis, _space, stepMs) =>
+          times.map(ms => clockTime(ms).slice(0, stepMs < 60_000 ? 8 : 5)),
+      },
+      {
+        ...axis,
+        space: 36,
+        size: (_plot, labels) => 14 + 6.2 * Math.max(2, ...(labels ?? []).map(label => label.length)),
+        grid: { stroke: () => line, width: 1 },
+        values: (_plot, values) => values.map(format),
+      },
+    ],
+    series: [
+      {},
+      ...series.map((one, index): uPlot.Series => {
+        const color = resolved(colorOf(one, index))
+        return { stroke: color, width: 1.75, points: { show: false }, fill: plot => fading(plot, color) }
+      }),
+    ],
+  }
+}
+
+function fading({ ctx, bbox }: uPlot, rgb: string): CanvasGradient {
+  const gradient = ctx.createLinearGradient(0, bbox.top || 0, 0, bbox.top + bbox.height || 1)
+  gradient.addColorStop(0, rgb.replace(')', ', 0.22)'))
+  gradient.addColorStop(1, rgb.replace(')', ', 0)'))
+  return gradient
+}
+
+function summaryOf(values: Values, format: (value: number | null) => string): string {
+  const known = values.filter(value => value !== null)
+  if (known.length === 0) return 'no values yet'
+  const now = values.at(-1) ?? null
+  const range = `lowest ${format(Math.min(...known))}, highest ${format(Math.max(...known))}`
+  return `now ${now === null ? 'not known' : format(now)}, ${range}`
+}
+
+export function Sparkline(props: Series & Pick<ChartProps, 'format'>) {
+  const { label, values, color = 'var(--series-1)', format = compact } = props
+  const top = Math.max(...values.map(value => value ?? 0)) || 1
+  const steps = values.map((value, index) => {
+    if (value === null) return ''
+    const [x, y] = [(index / Math.max(values.length - 1, 1)) * 100, 22 - (value / top) * 20]
+    return `${values[index - 1] == null ? 'M' : 'L'}${x.toFixed(1)} ${y.toFixed(1)}`
+  })
+  return (
+    <svg
+      class="sparkline"
+      viewBox="0 0 100 24"
+      preserveAspectRatio="none"
+      role="img"
+      aria-label={`${label}: ${summaryOf(values, format)}`}
+    >
+      <path d={steps.join('')} style={{ stroke: color }} />
+    </svg>
+  )
+}

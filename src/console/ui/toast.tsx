@@ -1,0 +1,27 @@
+/** Short confirmations that disappear by themselves. Errors belong beside what failed, not here. */
+import { Store, useStore } from '../core/store.ts'
+import { Icon } from './icon.tsx'
+import { Text } from './text.tsx'
+
+const shownMs = 5_000
+const toasts = new Store<readonly { readonly id: number; readonly text: string }[]>([])
+let lastId = 0
+
+export function toast(text: string): void {
+  const id = ++lastId
+  toasts.set([...toasts.value.slice(-2), { id, text }])
+  setTimeout(() => toasts.set(toasts.value.filter(one => one.id !== id)), shownMs)
+}
+
+export function Toasts() {
+  return (
+    <div class="toasts" aria-live="polite">
+      {useStore(toasts).map(({ id, text }) => (
+        <div key={id} class="toast">
+          <Icon name="good" />
+          <Text value={text} max={300} />
+        </div>
+      ))}
+    </div>
+  )
+}
