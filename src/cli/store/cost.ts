@@ -1,5 +1,6 @@
 /** `tidelog store cost`: the brokers' counts of requests and their topics' bytes in the store, times what they cost. */
 import { exitCodes } from '../../base/errors.ts'
+import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from '../../config/monthly-cost.ts'
 import { amazonsPrices, dollarsOfRoom, pricesOf } from '../../config/store-prices.ts'
 import type { StoreOperation } from '../../engine/tiering/store-meter.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -12,7 +13,6 @@ import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, show, tableOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from './monthly-cost.ts'
 
 interface CostFlags extends BrokerFlags, HttpFlags, OutputFlags {
   readonly prices?: string

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { amazonsPrices, pricesOf } from '../../config/store-prices.ts'
 import { amazonsReplicationPrices, imaginedLoad, type Load, monthlyCost } from './monthly-cost.ts'
+import { amazonsPrices, pricesOf } from './store-prices.ts'
 
 const atAmazon = (load: Load) => monthlyCost(load, pricesOf(amazonsPrices), amazonsReplicationPrices)
 const cents = ({ dollars }: { readonly dollars: number }) => Math.round(dollars * 100)

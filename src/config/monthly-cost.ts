@@ -1,6 +1,6 @@
 /** What a load costs in a month in the object store, and what it would cost replicated over three zones. Pure. */
-import { dollarsOfRoom, type StorePrices } from '../../config/store-prices.ts'
-import { archiveSettings } from '../../config/tiering-settings.ts'
+import { dollarsOfRoom, type StorePrices } from './store-prices.ts'
+import { archiveSettings } from './tiering-settings.ts'
 
 /** AWS's list prices in us-east-1: dollars for a GB between two zones (0.01 at each end), and for a GB-month of a gp3 disk. */
 export const amazonsReplicationPrices = '0.02,0.08'
