@@ -25,7 +25,7 @@ export interface Operation {
 /** By method and path, as in `GET /api/v1/topics/:name`. */
 export type Operations = Readonly<Record<string, Operation>>
 
-export const pageQuery = {
+export const pageQuery: { readonly limit: Schema<number>; readonly after: Schema<string> } = {
   limit: { ...integer('The number of entries on the page.'), minimum: 1, maximum: 10_000, default: 1_000 },
   after: string('The `next` of the previous page.'),
 }
