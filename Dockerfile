@@ -4,7 +4,8 @@
 #     docker run --rm -p 127.0.0.1:9092:9092 -e TIDELOG_INSECURE_LISTEN=true tidelog
 #
 # See docs/operations.md for production use. deploy/image/build builds the files, and also works without Docker.
-FROM node:24-bookworm-slim AS build
+# This stage has a C compiler for the native add-ons, and the same C library as the next.
+FROM node:24-bookworm AS build
 WORKDIR /tidelog
 COPY . .
 RUN npm install --no-audit --no-fund && deploy/image/build /image

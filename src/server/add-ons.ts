@@ -2,6 +2,9 @@
  * What a broker in a process of its own does by add-ons in C (`platform/native/add-on.ts`), as soon as this machine is found able to; until then, and else, it does
  * the same without them: io_uring for files (`tidelog.io.uring`), time slices (`tidelog.time.slices`), checksums (`tidelog.checksums.add.on`), and
  * records that go to consumers out of their files (`tidelog.fetch.sendfile`).
+ *
+ * When all have been tried, one line says which are in use, and why the others are not. An add-on that the operator has asked for also gets a line of
+ * its own at once.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
@@ -18,23 +21,36 @@ const unaskedAfterMs = 1_000
 
 type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing' | 'asksForSlices'>
 
+/** In the order of the log line. */
+const names = ['io_uring', 'time slices', 'checksums', 'sendfile'] as const
+type Name = (typeof names)[number]
+
 export class AddOns {
   /** Null where nobody wants that. */
   readonly lent: LentFiles | null
   readonly #settings: Settings
   readonly #lock: DataDirLock
   readonly #log: Logger
+  readonly #dataDir: string
+  /** Why an add-on is not in use. */
+  readonly #unused = new Map<Name, string>()
+  #hasReported = false
   readonly #stopping = new AbortController()
   #beginning: Promise<unknown> = Promise.resolve()
   #ring: IoRing | null = null
 
   /** `lock` is held until this is closed. */
-  constructor(settings: Settings, lock: DataDirLock, log: Logger) {
+  constructor(settings: Settings, dataDir: string, lock: DataDirLock, log: Logger) {
+    this.#dataDir = dataDir
     this.#settings = settings
     this.#lock = lock
     this.#log = log
     const onRefused = (errno: number) => this.#noSendFile(`the system refuses it (${getSystemErrorName(-errno)})`)
     this.lent = settings.fetchSendsFiles ? new LentFiles(onRefused) : null
+    if (settings.ioRing === 'off') this.#unused.set('io_uring', 'tidelog.io.uring=off')
+    if (!settings.asksForSlices) this.#unused.set('time slices', 'tidelog.time.slices=false')
+    if (!settings.sumsByAddOn) this.#unused.set('checksums', 'tidelog.checksums.add.on=false')
+    if (!settings.fetchSendsFiles) this.#unused.set('sendfile', 'tidelog.fetch.sendfile=false')
   }
 
   readonly calls = (): FileCalls => this.#ring ?? threadCalls
@@ -46,7 +62,9 @@ export class AddOns {
 
   /** Returns at once. */
   begin(): void {
-    this.#beginning = Promise.all([this.lent === null || this.#lend(this.lent), this.#beginUnasked()])
+    this.#beginning = Promise.all([this.lent === null || this.#lend(this.lent), this.#beginUnasked()]).then(() =>
+      this.#report(),
+    )
   }
 
   async close(): Promise<void> {
@@ -60,21 +78,40 @@ export class AddOns {
     const { signal } = this.#stopping
     if (!(await sleep(unaskedAfterMs, true, { signal }).catch(() => false))) return
     if (this.#settings.ioRing === 'auto') await this.#openRing(signal)
-    if (this.#settings.asksForSlices && !signal.aborted) await this.#slice()
-    if (this.#settings.sumsByAddOn && !signal.aborted) await this.#sum()
+    if (this.#settings.asksForSlices && !signal.aborted) {
+      await this.#use('time slices', async () => (await import('../platform/native/time-slices.ts')).askForSlices)
+    }
+    if (this.#settings.sumsByAddOn && !signal.aborted) {
+      await this.#use('checksums', async () => (await import('../platform/native/fast-sums.ts')).useFastSums)
+    }
+  }
+
+  #report(): void {
+    if (this.#stopping.signal.aborted) return
+    this.#hasReported = true
+    const used = names.filter(name => !this.#unused.has(name))
+    const unused = names.filter(name => this.#unused.has(name)).map(name => `${name} (${this.#unused.get(name)})`)
+    const rest = unused.length === 0 ? '' : `; not in use: ${unused.join(', ')}`
+    this.#log.info(`native add-ons in use: ${used.join(', ') || 'none'}${rest}`)
   }
 
   async #openRing(signal: AbortSignal): Promise<void> {
-    const level = this.#settings.ioRing === 'on' ? 'warn' : 'info'
-    const tell = (why: string) => this.#log[level](`files are read and written by threads, without io_uring: ${why}`)
+    const isAsked = this.#settings.ioRing === 'on'
+    // The kernel may also refuse a ring that has been working.
+    const tell = (why: string) => {
+      this.#unused.set('io_uring', why)
+      const line = `files are read and written by threads, without io_uring: ${why}`
+      if (isAsked) this.#log.warn(line)
+      else if (this.#hasReported) this.#log.info(line)
+    }
     try {
       const { IoRing, loadRing } = await import('../platform/native/io-ring.ts')
-      const addOn = await loadRing({ tell, signal })
+      const addOn = await loadRing({ tell, signal, scratch: this.#dataDir })
       if (addOn === null) return
       const lock = this.#lock.lasting()
       if (lock === null) return tell('the data directory has no lock that would outlast its writes')
       this.#ring = new IoRing(addOn, lock, tell)
-      this.#log.info('files are read and written through io_uring')
+      if (isAsked) this.#log.info('files are read and written through io_uring')
     } catch (error) {
       tell((error as Error).message)
     }
@@ -93,36 +130,19 @@ export class AddOns {
     }
   }
 
-  #slice(): Promise<void> {
-    return this.#useUnasked(async () => (await import('../platform/native/time-slices.ts')).askForSlices, {
-      used: 'the threads on the data path have short time slices',
-      without: 'time slices stay as they are',
-    })
-  }
-
-  #sum(): Promise<void> {
-    return this.#useUnasked(async () => (await import('../platform/native/fast-sums.ts')).useFastSums, {
-      used: 'checksums are computed by the add-on',
-      without: 'checksums are computed without the add-on, with more CPU',
-    })
-  }
-
-  /** Nobody has asked for it, so to do without is no warning. */
-  async #useUnasked(
-    load: () => Promise<(options: LoadOptions) => Promise<boolean>>,
-    lines: { readonly used: string; readonly without: string },
-  ): Promise<void> {
-    const { signal } = this.#stopping
-    const tell = (why: string) => this.#log.info(`${lines.without}: ${why}`)
+  /** The operator has not asked for it, so to do without is no warning. */
+  async #use(name: Name, load: () => Promise<(options: LoadOptions) => Promise<boolean>>): Promise<void> {
+    const tell = (why: string) => void this.#unused.set(name, why)
     try {
       const use = await load()
-      if (await use({ tell, signal })) this.#log.info(lines.used)
+      await use({ tell, signal: this.#stopping.signal })
     } catch (error) {
-      if (!signal.aborted) tell((error as Error).message)
+      tell((error as Error).message)
     }
   }
 
   #noSendFile(why: string): void {
+    this.#unused.set('sendfile', why)
     this.#log.warn(`sendfile is not used for consumers, which get their records by ordinary writes: ${why}`)
   }
 }

@@ -37,7 +37,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
   })
   opened.defer(() => lock.release())
   if (!host.usesAddOns) return null
-  const addOns = new AddOns(settings.broker.settings, lock, log.child({ component: 'storage' }))
+  const addOns = new AddOns(settings.broker.settings, dataDir, lock, log.child({ component: 'storage' }))
   opened.defer(() => addOns.close())
   return addOns
 }

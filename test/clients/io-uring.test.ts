@@ -11,7 +11,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
 import { findTool } from '../support/tools.ts'
 
-const isOn = /files are read and written through io_uring/
+const isOn = /native add-ons in use: io_uring/
 const setTo = (value: string) => ({ set: { 'tidelog.io.uring': value } })
 const linesOf = (tidelog: Tidelog) => tidelog.stderr.split('\n').filter(line => line.includes('io_uring'))
 
@@ -40,10 +40,9 @@ describe('io_uring', { skip: withoutRing }, () => {
 
   it('is left alone where it is off', async () => {
     await keepsAll(setTo('off'), async (tidelog, send) => {
-      // That add-on comes behind this one.
-      await tidelog.logs(/checksums are computed/)
+      await tidelog.logs(/not in use: io_uring \(tidelog\.io\.uring=off\)/)
       await send(20)
-      assert.deepEqual([linesOf(tidelog), requestsOf(tidelog)], [[], 0])
+      assert.deepEqual([linesOf(tidelog).length, requestsOf(tidelog)], [1, 0])
     })
   })
 
@@ -72,6 +71,9 @@ describe('io_uring', { skip: withoutRing }, () => {
     await keepsAll({ ...setTo('on'), env }, async (tidelog, send) => {
       await send(3)
       mustTell(tidelog, /there is no C compiler/)
+      await tidelog.logs(
+        /in use: none; not in use: io_uring \(there is no C compiler \(cc\)\), time slices \(there is no C/,
+      )
     })
   })
 })

@@ -14,7 +14,7 @@ describe('time slices', { skip, concurrency: true }, () => {
   it('are short for the event loop; V8’s threads are batch work, somewhat behind the nice value that the process was given', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, under: ['nice', '-n', '2'] })
-    await tidelog.logs(/have short time slices/)
+    await tidelog.logs(/add-ons in use: [^;]*time slices/)
     const nice = (more: number) => Math.min(getPriority() + more, 19)
     assert.deepEqual(sharesOf(tidelog, 'MainThread'), [[ordinary, nice(2)]])
     assert.deepEqual(sharesOf(tidelog, 'libuv-worker'), [[ordinary, nice(2)]])
@@ -28,11 +28,10 @@ describe('time slices', { skip, concurrency: true }, () => {
   it('stay as they are where that is off, and where the process was given a policy', async () => {
     await using dir = await tempDir()
     await using off = await Tidelog.start({ dataDir: `${dir.path}/off`, set: { 'tidelog.time.slices': 'false' } })
-    // That add-on comes behind this one.
-    await off.logs(/checksums are computed/)
+    await off.logs(/time slices \(tidelog\.time\.slices=false\)/)
     assert.deepEqual(sharesOf(off, 'V8Worker'), [[ordinary, getPriority()]])
     await using given = await Tidelog.start({ dataDir: `${dir.path}/given`, under: ['chrt', '--batch', '0'] })
-    await given.logs(/time slices stay as they are: this process already has its own scheduling policy/)
+    await given.logs(/time slices \(this process already has its own scheduling policy\)/)
     assert.deepEqual(sharesOf(given, 'V8Worker'), [[batch, getPriority()]])
   })
 })

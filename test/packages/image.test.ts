@@ -7,14 +7,19 @@ import { spawn } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { useFastSums } from '../../src/platform/native/fast-sums.ts'
+import { withoutRing } from '../support/both-ways.ts'
 import { mustRun, type Outcome, run } from '../support/commands.ts'
 import { imageEnvironment, imageHealthcheck } from '../support/dockerfile.ts'
 import { repositoryIn } from '../support/repository.ts'
 import { root } from '../support/source.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
+import { skipWithout } from '../support/tools.ts'
 
 const sandbox = await run({ cwd: root }, 'bwrap', '--ro-bind', '/', '/', '--unshare-all', 'true').catch(() => null)
-const skip = sandbox?.status === 0 ? false : 'bubblewrap cannot make a sandbox here'
+/** It depends on the processor. */
+const hasFastSums = await useFastSums({ tell: () => undefined })
+const skip = sandbox?.status === 0 ? skipWithout('cc') : 'bubblewrap cannot make a sandbox here'
 
 describe('the container image', { skip }, () => {
   let dir: TempDir
@@ -75,6 +80,23 @@ describe('the container image', { skip }, () => {
     assert.equal(output.match(/"partition":/g)?.length, 3, output)
     assert.match(output, /stopped with 0\n$/)
     assert.doesNotMatch(output, /can be written/)
+  })
+
+  it('has the native add-ons, and needs neither a compiler nor a cache directory for them', async () => {
+    const script = `
+      PATH=/usr/local/bin tidelog start 2>/dev/shm/log & broker=$!
+      until grep 'native add-ons' /dev/shm/log; do kill -0 $broker || exit; sleep 0.1; done
+      kill $broker; wait $broker`
+    const given = ['TIDELOG_INSECURE_LISTEN=true', 'TIDELOG_FETCH_SENDFILE=true']
+    const { output } = await runInImage('tuned', given, 'sh', '-c', script)
+    const used = /native add-ons in use: ([^;"]*)/.exec(output)?.[1]?.split(', ') ?? []
+    const expected = [
+      'time slices',
+      'sendfile',
+      ...(withoutRing ? [] : ['io_uring']),
+      ...(hasFastSums ? ['checksums'] : []),
+    ]
+    assert.deepEqual(used.toSorted(), expected.toSorted(), output)
   })
 
   it('stops in order when it is the only process there is', async () => {

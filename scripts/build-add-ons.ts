@@ -1,0 +1,12 @@
+/** `node scripts/build-add-ons.ts DIR` compiles the native add-ons into the installed package in DIR, for a system that has no C compiler. */
+import { readdirSync } from 'node:fs'
+import { prebuild } from '../src/platform/native/add-on.ts'
+
+const [folder] = process.argv.slice(2)
+if (folder === undefined) throw new Error('usage: build-add-ons.ts DIR')
+
+const sources = readdirSync(new URL('../src/platform/native', import.meta.url)).filter(file => file.endsWith('.c'))
+for (const name of sources.map(file => file.slice(0, -'.c'.length))) {
+  // The checksum uses instructions of x86-64.
+  if (name !== 'crc32c' || process.arch === 'x64') await prebuild(name, folder)
+}
