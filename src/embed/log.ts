@@ -240,7 +240,7 @@ export class Log implements AsyncDisposable {
   readonly #directory: LogDirectory
   readonly #turn: Turn
 
-  /** Made by `openLog`. */
+  /** @internal Made by `openLog`. */
   constructor(directory: LogDirectory, name: string) {
     this.#directory = directory
     this.#turn = directory.turnOf(name)
@@ -342,7 +342,7 @@ export class Cursor {
   readonly #log: Log
   readonly #directory: LogDirectory
 
-  /** Made by `Log.cursor`. */
+  /** @internal Made by `Log.cursor`. */
   constructor(log: Log, directory: LogDirectory, name: string) {
     this.#log = log
     this.#directory = directory
