@@ -40,6 +40,7 @@ import { ClusterRouting } from './gateway/cluster-routing.ts'
 import { Door, type DoorParts } from './gateway/gateway.ts'
 import { factsHandler } from './gateway/leader-offsets.ts'
 import { LocalRouting } from './gateway/local-routing.ts'
+import { nearOffsetHandler } from './gateway/near-offsets.ts'
 import { Overview, type OverviewParts, viewGroupHandler } from './gateway/overview.ts'
 import { createAcls, deleteAcls, describeAcls } from './handlers/acls.ts'
 import { addOffsetsToTxn } from './handlers/add-offsets-to-txn.ts'
@@ -310,8 +311,11 @@ export class Broker implements AsyncDisposable {
     const verifier = new AskingVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
     const fetchWaits = new FetchWaits(clock)
     const local = new LocalRouting({ storage, clock, groups, fetchWaits })
+    const knowsNearOffsets = (nodeId: NodeId) => this.activity.peers().includes(nodeId)
     const cluster =
-      calls === null ? null : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local })
+      calls === null
+        ? null
+        : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local, knowsNearOffsets })
     const objects = storage.archive?.relayObjects
     const serve = (frame: Rope) =>
       this.handlePeer(frame).catch(error => {
@@ -399,6 +403,7 @@ export class Broker implements AsyncDisposable {
       nodeHealthHandler(storage),
       ...this.activity.peerHandlers,
       factsHandler(storage, this.#recordTimes),
+      nearOffsetHandler(storage),
       viewGroupHandler(this.ownOverview()),
     ]
     this.#peerHandlers = new Map(forPeers.map(each => [each.api.key, each]))

@@ -21,6 +21,7 @@ import { type Found, nothingFound, upToStable } from '../records/fetch-read.ts'
 import { viewGroupApi } from './group-view.ts'
 import { type AskedFacts, askFacts, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { LocalRouting } from './local-routing.ts'
+import { nearOffsetApi } from './near-offsets.ts'
 import type { Committed, FoundOffset, OffsetQuery, RoutedRead, Routing, Voter } from './routing.ts'
 import { SequencedAppends } from './sequenced-appends.ts'
 import { TakeClient } from './take-client.ts'
@@ -33,6 +34,8 @@ export interface ClusterRoutingParts {
   readonly producerIds: ProducerIds
   readonly random: Random
   readonly local: LocalRouting
+  /** False for a node that is down, or of release c701309. */
+  readonly knowsNearOffsets: (nodeId: NodeId) => boolean
 }
 
 /** A majority that is there has answered by then, and a new leader of Raft is found where there can be one. */
@@ -42,6 +45,7 @@ const unsureAgainMs = 20
 const waitMs = 30_000
 const nobody = -1 as NodeId
 const quorumWaitMs = 1_000
+const nearOffsetWaitMs = 2_000
 /** How long a leader may take for its answer beyond what it is allowed to wait. */
 const answerMs = 10_000
 
@@ -156,7 +160,9 @@ export class ClusterRouting implements Routing {
   }
 
   /** Also where this node leads: ListOffsets has a quorum confirm that. */
-  async offsetAt(topic: Topic, { index }: PartitionStore, at: OffsetQuery, isCommitted: boolean): Promise<FoundOffset> {
+  async offsetAt(topic: Topic, partition: PartitionStore, at: OffsetQuery, isCommitted: boolean): Promise<FoundOffset> {
+    if (typeof at === 'object') return this.#offsetNear(topic, partition, at.nearMs)
+    const { index } = partition
     const timestamp = typeof at === 'number' ? at : listOffsetsTimes[at]
     const partitions = [{ partitionIndex: index, timestamp }]
     const answer = await this.#askLeader(topic, index, {
@@ -172,6 +178,17 @@ export class ClusterRouting implements Routing {
     const found = answer?.topics[0]?.partitions[0]
     const error: KafkaErrorName = found === undefined ? 'NOT_LEADER_OR_FOLLOWER' : kafkaErrorName(found.errorCode)
     return { error, offset: found === undefined || found.offset < 0 ? null : (found.offset as Offset) }
+  }
+
+  /** The exact lookup does as well, and it follows a leader that has moved. */
+  async #offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset> {
+    const { index, leader } = partition
+    if (this.leads(topic, index)) return this.#parts.local.offsetAt(topic, partition, { nearMs }, false)
+    const request = { topicId: topic.id, index, timestampMs: nearMs }
+    const isAsked = this.#parts.knowsNearOffsets(leader)
+    const found = isAsked ? await this.forwarder.askNode(leader, nearOffsetApi, request, nearOffsetWaitMs) : null
+    if (found === null || errorOf(found) !== 'NONE') return this.offsetAt(topic, partition, nearMs, false)
+    return { error: 'NONE', offset: found.offset < 0 ? null : (found.offset as Offset) }
   }
 
   async marks(topic: Topic, partition: PartitionStore): ReturnType<Routing['marks']> {

@@ -10,6 +10,7 @@ import { appendBatch, rulesOf, timedOutAppend } from '../records/append.ts'
 import { type Found, readInOrder, upToStable, wantedFrom } from '../records/fetch-read.ts'
 import type { BrokerParts } from '../request/context.ts'
 import type { PartitionView } from './leader-offsets.ts'
+import { offsetNear } from './near-offsets.ts'
 import type { Committed, FoundOffset, GroupSummary, OffsetQuery, RoutedRead, Routing, Voter } from './routing.ts'
 
 export type LocalRoutingParts = Pick<BrokerParts, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
@@ -78,6 +79,7 @@ export class LocalRouting implements Routing {
       const offset = isCommitted ? partition.lastStableOffset : partition.highWatermark
       return { error: offset === null ? 'OFFSET_NOT_AVAILABLE' : 'NONE', offset }
     }
+    if (typeof at === 'object') return { error: 'NONE', offset: await offsetNear(partition, at.nearMs) }
     return { error: 'NONE', offset: (await partition.findByTime(at))?.offset ?? null }
   }
 

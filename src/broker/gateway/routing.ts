@@ -45,8 +45,8 @@ export interface RoutedRead {
   readonly signal: AbortSignal
 }
 
-/** A number is a time in ms since 1970. */
-export type OffsetQuery = 'earliest' | 'latest' | number
+/** A number is a time in ms since 1970. `nearMs` asks for `PartitionStore.offsetNearTime`, which is cheaper. */
+export type OffsetQuery = 'earliest' | 'latest' | number | { readonly nearMs: number }
 
 export interface FoundOffset {
   readonly error: KafkaErrorName

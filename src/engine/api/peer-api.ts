@@ -52,6 +52,7 @@ export const peerKeys = {
   countQueues: 20_100,
   retryDeadLetters: 20_101,
   queueTrouble: 20_102,
+  nearOffset: 20_112,
   topicActivity: 20_120,
   history: 20_121,
   partitionEnds: 20_122,

@@ -366,6 +366,11 @@ export interface PartitionStore {
    * at that offset alone.
    */
   findByTime(timestampMs: number, within?: Offset): Promise<FoundRecord | null>
+  /**
+   * An offset at or before the first record of that time or later, from the index alone; null if no record is that late. Unlike
+   * `findByTime` it believes the times in batch headers. Left out where there is no index.
+   */
+  offsetNearTime?(timestampMs: number): Promise<Offset | null>
   /** The record with the highest timestamp below the high watermark; the first of equals. */
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null>
   /** Moves the log start; resolves when the move is durable. */

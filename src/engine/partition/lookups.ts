@@ -17,6 +17,7 @@ import {
   findAmong,
   findByTime,
   findMaxTimestamp,
+  findNearTime,
   inOrder,
   type LookUp,
   type SegmentElsewhere,
@@ -38,11 +39,15 @@ export class PartitionLookUps {
     return this.#looking(within, lookUp => findByTime(lookUp, timestampMs))
   }
 
+  async offsetNearTime(timestampMs: number): Promise<Offset | null> {
+    return (await this.#looking(undefined, lookUp => findNearTime(lookUp, timestampMs)))?.offset ?? null
+  }
+
   async findMaxTimestamp(within?: Offset): Promise<FoundRecord | null> {
     return this.#looking(within, findMaxTimestamp)
   }
 
-  async #looking(within: Offset | undefined, find: (lookUp: LookUp) => Promise<FoundRecord | null>) {
+  async #looking<T>(within: Offset | undefined, find: (lookUp: LookUp) => Promise<T>) {
     for (let look = 0; look < looksMax; look++) {
       const segments = this.#segments(within)
       const searched = [...segments]

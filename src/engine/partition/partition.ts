@@ -281,6 +281,10 @@ export class Partition implements PartitionStore {
     return this.#lookUps.findByTime(timestampMs, within)
   }
 
+  offsetNearTime(timestampMs: number): Promise<Offset | null> {
+    return this.#lookUps.offsetNearTime(timestampMs)
+  }
+
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null> {
     return this.#lookUps.findMaxTimestamp(within)
   }

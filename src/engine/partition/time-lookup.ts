@@ -100,6 +100,27 @@ export async function findByTime(lookUp: LookUp, timestampMs: number): Promise<F
   return null
 }
 
+/** As `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is in doubt, is searched exactly. */
+export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise<Pick<FoundRecord, 'offset'> | null> {
+  const { log, times } = lookUp
+  const inIndex = async (segment: SegmentCopy) => {
+    if (!(await mayHold(lookUp, segment, timestampMs))) return null
+    if (times.asked(segment) !== null) return findInSegment(lookUp, segment, timestampMs)
+    if (segment.maxTimestamp < timestampMs) return null
+    const { offset } = await segment.pointBeforeTime(timestampMs)
+    return { offset: Math.max(offset, log.logStartOffset) as Offset }
+  }
+  for (const segment of segmentsNow(lookUp, 'oldest first')) {
+    if (isBelowStart(log, segment)) continue
+    const found =
+      'find' in segment
+        ? await findElsewhere(segment, timestampMs, timestampMs)
+        : await holding(segment, () => inIndex(segment))
+    if (found !== null) return found
+  }
+  return null
+}
+
 /** Asked only where it may have a record as young as `atLeastMs`. */
 async function findElsewhere(
   segment: SegmentElsewhere,

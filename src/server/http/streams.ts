@@ -37,7 +37,9 @@ export class Streams {
         for await (const chunk of streamed.chunks) {
           await beforeChunk()
           signal.throwIfAborted()
-          if (!response.write(chunk)) await once(response, 'drain', { signal })
+          // An empty chunk sends nothing, but shows that the route is at work.
+          if (chunk.length === 0) request.socket.setTimeout(request.socket.timeout ?? 0)
+          else if (!response.write(chunk)) await once(response, 'drain', { signal })
         }
         // A route that ends early for the signal has not sent everything.
         signal.throwIfAborted()

@@ -1,0 +1,116 @@
+/**
+ * Scans one partition step by step, in either direction. Each step reads a bounded number of bytes, and a thread selects records from them.
+ *
+ * A log can only be read forward. A step backward therefore guesses how many offsets fit its bytes, begins that far back, and corrects
+ * the guess by what it finds.
+ */
+import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
+import type { Done, Refused } from '../gateway.ts'
+import { type BatchSource, joined, readStored, type StoredBatches } from './stored-batches.ts'
+
+export interface OffsetRange {
+  readonly start: number
+  /** Exclusive. */
+  readonly end: number
+  /** The size of the partition, from which that of a record is guessed. */
+  readonly bytes: number
+}
+
+export type ScanStep = Pick<ScanJob, 'filter' | 'output' | 'recordsMax' | 'bytesMax'>
+
+export const stepBytesMin = 16 * 1024
+export const stepBytesMax = 1 << 20
+
+export class PartitionScan {
+  readonly #source: BatchSource
+  readonly #isBackward: boolean
+  readonly #end: number
+  #start: number
+  #position: number
+  /** Grows while steps use all that they read. */
+  #stepBytes: number
+  #offsetsPerByte: number
+
+  /** `position` lies between two offsets: a scan forward begins with the record at it, a scan backward with the one before. */
+  constructor(source: BatchSource, range: OffsetRange, position: number, isBackward: boolean, stepBytes: number) {
+    this.#source = source
+    this.#isBackward = isBackward
+    this.#start = range.start
+    this.#end = range.end
+    this.#position = isBackward ? Math.min(position, range.end) : Math.max(position, range.start)
+    this.#stepBytes = Math.ceil(Math.min(Math.max(stepBytes, stepBytesMin), stepBytesMax))
+    this.#offsetsPerByte = (range.end - range.start) / Math.max(range.bytes, 1)
+  }
+
+  get position(): number {
+    return this.#position
+  }
+
+  get isDone(): boolean {
+    return this.#isBackward ? this.#position <= this.#start : this.#position >= this.#end
+  }
+
+  /** Every step without an error advances the position. INVALID_REGULAR_EXPRESSION means that no partition can be searched. */
+  async step(step: ScanStep): Promise<Done<{ readonly scanned: Scanned | null }>> {
+    const read = await (this.#isBackward ? this.#readBackward() : this.#readForward())
+    if (read.error === 'OFFSET_OUT_OF_RANGE') return this.#followTrim(read)
+    if (read.error !== 'NONE') return read
+    const { bytes: batches, transactions, base: from, end: to } = read
+    const isBackward = this.#isBackward
+    const done = await this.#source.gateway.scanRecords({ ...step, batches, transactions, from, to, isBackward })
+    if (done.error !== 'NONE') return done
+    const { scanned } = done
+    if ('refusal' in scanned) return { error: 'INVALID_REGULAR_EXPRESSION', message: scanned.refusal }
+    this.#position = scanned.reached
+    if (scanned.reached === (isBackward ? from : to)) this.#stepBytes = Math.min(this.#stepBytes * 4, stepBytesMax)
+    return { error: 'NONE', scanned }
+  }
+
+  /** Here and below, `base` and `end` are the offsets to scan. */
+  async #readForward(): Promise<Done<StoredBatches>> {
+    const read = await readStored(this.#source, this.#position, this.#stepBytes)
+    return read.error === 'NONE' ? { ...read, base: this.#position, end: Math.min(read.end, this.#end) } : read
+  }
+
+  async #readBackward(): Promise<Done<StoredBatches>> {
+    const [to, stepBytes] = [this.#position, this.#stepBytes]
+    const bytesMax = Math.ceil(stepBytes * 1.5)
+    const backBy = (offsets: number) => Math.max(to - Math.max(Math.floor(offsets), 1), this.#start)
+    let from = backBy(stepBytes * this.#offsetsPerByte)
+    let reads: StoredBatches[] = []
+    let bytes = 0
+    // A read ends with its segment, so it may take several to reach `to`.
+    for (let at = from; at < to; ) {
+      const read = await readStored(this.#source, at, bytesMax)
+      if (read.error !== 'NONE') return read
+      // Compaction has replaced the batches between two reads, and these overlap.
+      if (reads.length > 0 && read.base < at) [from, reads, bytes] = [at, [], 0]
+      reads.push(read)
+      bytes += read.bytes.length
+      at = read.end
+      if (at >= to || bytes < bytesMax) continue
+      // The records are larger than guessed: begin again, closer to `to`.
+      from = Math.max(at, backBy((stepBytes * (at - from)) / bytes))
+      ;[at, reads, bytes] = [from, [], 0]
+    }
+    const [first, last] = [reads[0] as StoredBatches, reads.at(-1) as StoredBatches]
+    const base = Math.max(Math.min(first.base, from), this.#start)
+    // Where compaction has left nothing, the next step goes back much further.
+    const isEmpty = first.base >= to
+    this.#offsetsPerByte = isEmpty ? (8 * (to - base)) / stepBytes : (last.end - base) / bytes
+    const transactions = new Map(reads.flatMap(read => [...read.transactions]))
+    const all = reads.length === 1 ? first.bytes : joined(reads.map(read => read.bytes))
+    return { error: 'NONE', bytes: all, base, end: to, transactions }
+  }
+
+  /** Retention or a trim has moved the start of the log meanwhile. */
+  async #followTrim(refused: Refused): Promise<Done<{ readonly scanned: null }>> {
+    const { gateway, topic, partition } = this.#source
+    const found = await gateway.offsetAt(topic, partition, 'earliest')
+    if (found.error !== 'NONE') return found
+    if (found.offset === null || found.offset <= this.#start) return refused
+    this.#start = found.offset
+    if (!this.#isBackward) this.#position = Math.max(this.#position, this.#start)
+    return { error: 'NONE', scanned: null }
+  }
+}

@@ -1,0 +1,120 @@
+/** Which records of a topic a client wants, and where that puts it in each partition. */
+import { sideBySide } from '../../../base/side-by-side.ts'
+import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { RecordFilter } from '../../../io/record-scan.ts'
+import type { Done, Door, Refused } from '../gateway.ts'
+import type { PartitionView } from '../leader-offsets.ts'
+import { decodeCursor } from './cursor.ts'
+import { type OffsetRange, PartitionScan, stepBytesMin } from './partition-scan.ts'
+import type { BatchSource } from './stored-batches.ts'
+
+export interface Selection {
+  readonly topic: string
+  /** In rising order; null for all. */
+  readonly partitions: readonly number[] | null
+  readonly isNewestFirst: boolean
+  /** A record at that offset or time is included. Null: the end for newest first, else the start. */
+  readonly from: { readonly cursor: string } | { readonly offset: number } | { readonly timeMs: number } | null
+  readonly filter: RecordFilter
+}
+
+export interface Place {
+  readonly source: BatchSource
+  readonly view: PartitionView
+  range: OffsetRange
+  position: number
+  /** Why the partition cannot be read now. Range and position are then the best that this node knows. */
+  problem: Refused | null
+}
+
+/** Reads of one request that are in flight together. */
+export const readsAtOnce = 4
+/** Lookups that read nothing, but wait for seconds if the leader is gone. */
+const lookUpsAtOnce = 1_000
+const seekStepsMax = 3
+
+export async function placesOf(
+  gateway: Door,
+  selection: Selection,
+  partitionsMax: number,
+  signal: AbortSignal,
+): Promise<Done<{ readonly topic: Topic; readonly places: readonly Place[] }>> {
+  const known = await gateway.find(selection.topic)
+  const found = known.error === 'NONE' ? gateway.readable(selection.topic) : known
+  if (found.error !== 'NONE') return found
+  const { topic } = found
+  const count = topic.partitions.length
+  const missing = selection.partitions?.find(index => index >= count)
+  if (missing !== undefined)
+    return invalid(`The topic ${topic.name} has no partition ${missing}; its last is ${count - 1}.`)
+  const partitions = selection.partitions?.map(index => topic.partitions[index] as PartitionStore) ?? topic.partitions
+  if (partitions.length > partitionsMax) {
+    return invalid(
+      `One request reads ${partitionsMax} partitions at most. Select some, as in partitions=0-${partitionsMax - 1}.`,
+    )
+  }
+  const { from, isNewestFirst } = selection
+  const positions = from !== null && 'cursor' in from ? decodeCursor(topic, from.cursor) : null
+  if (typeof positions === 'string') return invalid(positions)
+  // A topic only gains partitions, and a cursor from before lies at their start.
+  const fits =
+    selection.partitions === null ? (positions?.length ?? 0) <= count : positions?.length === partitions.length
+  if (positions !== null && !fits) return invalid('The cursor is of other partitions.')
+
+  const places = await rangesOf(gateway, topic, partitions, signal)
+  for (const [i, place] of places.entries()) {
+    const { start, end } = place.range
+    if (positions !== null) place.position = positions[i] ?? start
+    else if (from !== null && 'offset' in from) place.position = Math.min(from.offset + (isNewestFirst ? 1 : 0), end)
+    else place.position = isNewestFirst ? end : start
+  }
+  if (from !== null && 'timeMs' in from) {
+    await sideBySide(readsAtOnce, places, async place => {
+      if (place.problem !== null || signal.aborted) return
+      const sought = await seek(place, from.timeMs + (isNewestFirst ? 1 : 0))
+      if (sought.error === 'NONE') place.position = Math.min(sought.offset ?? place.range.end, place.range.end)
+      else place.problem = sought
+    })
+  }
+  return { error: 'NONE', topic, places }
+}
+
+const invalid = (message: string): Refused => ({ error: 'INVALID_REQUEST', message })
+
+async function rangesOf(gateway: Door, topic: Topic, partitions: readonly PartitionStore[], signal: AbortSignal) {
+  const places = (await gateway.views(partitions)).map((view): Place => {
+    const source = { gateway, topic: topic.name, partition: view.index, signal }
+    const range = { start: view.logStartOffset, end: view.highWatermark, bytes: view.storedBytes }
+    return { source, view, range, position: range.start, problem: null }
+  })
+  await sideBySide(Math.min(lookUpsAtOnce, places.length), places.entries(), async ([i, place]) => {
+    const partition = partitions[i] as PartitionStore
+    // A view that is the partition itself is what this node knows. Unless it leads, the leader did not respond.
+    if (place.view !== partition || gateway.marksHere(topic, partition) !== null) return
+    const marks = await gateway.marks(topic, partition)
+    if (marks.error !== 'NONE') place.problem = marks
+    else place.range = { ...place.range, start: marks.logStartOffset, end: marks.highWatermark }
+  })
+  return places
+}
+
+/**
+ * The first record of that time or later. The segment's index leads to within a batch or two of it. ListOffsets also allows for batch
+ * headers that understate their times, and reads five seconds' worth of the log for that; so it is only the last resort.
+ */
+async function seek({ source, range }: Place, sinceMs: number): Promise<Done<{ readonly offset: number | null }>> {
+  const { gateway, topic, partition } = source
+  if (range.start >= range.end) return { error: 'NONE', offset: null }
+  const near = await gateway.offsetAt(topic, partition, { nearMs: sinceMs })
+  if (near.error !== 'NONE' || near.offset === null) return near
+  const scan = new PartitionScan(source, range, near.offset, false, stepBytesMin)
+  const filter = { search: null, hidesAborted: false, sinceMs }
+  for (let steps = 0; !scan.isDone; steps++) {
+    if (steps === seekStepsMax) return gateway.offsetAt(topic, partition, sinceMs)
+    const done = await scan.step({ filter, output: { as: 'previews', fieldBytesMax: 0 }, recordsMax: 1, bytesMax: 1 })
+    if (done.error !== 'NONE') return done
+    const [entry] = done.scanned?.entries ?? []
+    if (entry !== undefined) return { error: 'NONE', offset: entry.offset }
+  }
+  return { error: 'NONE', offset: null }
+}

@@ -1,0 +1,160 @@
+/** The routes that read records: pages and searches, one record, and exports. `broker/gateway/browse/` does the work. */
+import type { Broker } from '../../../broker/broker.ts'
+import { readPage, sentenceOf } from '../../../broker/gateway/browse/pages.ts'
+import type { PageRecord } from '../../../broker/gateway/browse/types.ts'
+import { beginExport, readOne } from '../../../broker/gateway/browse/whole-records.ts'
+import type { Done, Door, Refused } from '../../../broker/gateway/gateway.ts'
+import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
+import { exportFormats, type ScanOutput, type Search } from '../../../io/record-scan.ts'
+import { exportHead } from '../../../wire/record-export.ts'
+import { HttpProblem } from '../problem.ts'
+import { type ReadCall, type ReadRoute, type ReadRoutes, Streamed } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { choiceIn, parametersIn, selectionIn, selectionParameters, wholeNumberIn } from './query.ts'
+import { Turns } from './turns.ts'
+
+export const pageLimit = { byDefault: 50, max: 500 }
+export const recordPreviewBytes = 256 * 1024
+const quotaWaitMsMax = 5_000
+/** Each holds a few MiB, or one large record, for as long as its client takes. */
+const downloadsMax = 8
+
+const route = (run: ReadRoute['run']): ReadRoute => ({
+  rule: { open: 'it needs Read on the topic' },
+  showsRecords: true,
+  run,
+})
+
+const oneRecord = '/api/v1/topics/:name/partitions/:partition/records/:offset'
+
+export const reads: ReadRoutes = {
+  '/api/v1/topics/:name/records': route(listRecords),
+  '/api/v1/topics/:name/export': route(exportRecords),
+  [oneRecord]: route(describeRecord),
+  [`${oneRecord}/key`]: route((seen, call) => downloadField(seen, call, 'key')),
+  [`${oneRecord}/value`]: route((seen, call) => downloadField(seen, call, 'value')),
+}
+
+async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {
+  const given = parametersIn(query, [...selectionParameters, 'limit'])
+  const selection = selectionIn(params.name, given)
+  const limit = wholeNumberIn(given['limit'] ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
+  const { page } = await inTurn(seen, async gateway => {
+    const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
+    return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit })
+  })
+  // A page that the node's stop has cut short would blame its partitions.
+  if (signal().aborted) throw new HttpProblem('UNAVAILABLE', 'the node is stopping', 'try again, at any node')
+  return page
+}
+
+async function describeRecord(seen: Seen, call: ReadCall): Promise<PageRecord> {
+  const { partition, record } = await recordAt(seen, call, { as: 'previews', fieldBytesMax: recordPreviewBytes })
+  return { partition, ...record }
+}
+
+async function downloadField(seen: Seen, call: ReadCall, field: 'key' | 'value'): Promise<Streamed> {
+  const { partition, record, bytes } = await recordAt(seen, call, { as: field })
+  if (record[field] === null)
+    throw new HttpProblem('UNKNOWN_RECORD', `the record's ${field} is null`, 'see docs/http.md')
+  const name = `${call.params.name}-${partition}-${record.offset}.${field}`
+  return download(seen, 'application/octet-stream', name, [bytes])
+}
+
+async function recordAt(seen: Seen, { params, query, signal }: ReadCall, output: ScanOutput) {
+  parametersIn(query, [])
+  const partition = wholeNumberIn(params['partition'], 'the partition')
+  const offset = wholeNumberIn(params['offset'], 'the offset')
+  const found = await inTurn(seen, gateway =>
+    readOne(gateway, { topic: params.name, partition, offset }, output, signal()),
+  )
+  if (found.record !== null) return { partition, ...found }
+  throw new HttpProblem('UNKNOWN_RECORD', `there is no record at offset ${offset} of partition ${partition}`, found.why)
+}
+
+async function exportRecords(seen: Seen, { params, query, signal }: ReadCall): Promise<Streamed> {
+  const given = parametersIn(query, [...selectionParameters, 'format'])
+  const selection = selectionIn(params.name, given)
+  const format = choiceIn(given['format'], 'format', exportFormats)
+  const steps = await inTurn(seen, async gateway => {
+    const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
+    return refusal ?? beginExport(gateway, selection, format, signal())
+  })
+  const { turns } = limitsOf(seen)
+  async function* chunks() {
+    yield exportHead(format)
+    for (;;) {
+      const { lines } = succeeded(await turns.run(() => steps.next(), true))
+      if (lines === null) return
+      yield lines
+    }
+  }
+  const [type, ending] = format === 'jsonl' ? ['application/x-ndjson', 'jsonl'] : ['text/csv; charset=utf-8', 'csv']
+  return download(seen, type, `${params.name}.${ending}`, chunks())
+}
+
+/** A scan of nothing, so that a wrong pattern is refused also where there is no record, and before an export begins. */
+async function searchRefusal(gateway: Door, topic: string, search: Search | null): Promise<Refused | null> {
+  if (search?.isPattern !== true || gateway.readable(topic).error !== 'NONE') return null
+  const done = await gateway.scanRecords({
+    ...{ batches: new Uint8Array(), transactions: new Map(), from: 0, to: 0, isBackward: false },
+    ...{ filter: { search, hidesAborted: false }, output: { as: 'key' }, recordsMax: 1, bytesMax: 1 },
+  })
+  if (done.error !== 'NONE') return done
+  return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null
+}
+
+const limits = new WeakMap<Broker, { readonly turns: Turns; downloads: number }>()
+
+function limitsOf(seen: Seen) {
+  const broker = seen.broker()
+  const found = limits.get(broker) ?? { turns: new Turns(4, 64), downloads: 0 }
+  limits.set(broker, found)
+  return found
+}
+
+/** Waits for the client's fetch quota first, so that a throttled client keeps no turn from others. */
+async function inTurn<T>(seen: Seen, work: (gateway: Door) => Promise<Done<T>>) {
+  const gateway = seen.gateway()
+  const owedMs = gateway.owedMs(['consumer_byte_rate'])
+  if (owedMs > quotaWaitMsMax) {
+    const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
+    throw new HttpProblem('TOO_MANY', `${seen.caller.principal} has exceeded a quota`, hint)
+  }
+  await gateway.quiet(['consumer_byte_rate'])
+  return succeeded(await limitsOf(seen).turns.run(() => work(gateway)))
+}
+
+function download(seen: Seen, type: string, name: string, chunks: Streamed['chunks'] | readonly Uint8Array[]) {
+  const shared = limitsOf(seen)
+  if (shared.downloads >= downloadsMax) {
+    throw new HttpProblem(
+      'BUSY',
+      `${downloadsMax} downloads of records are in progress`,
+      'try again when one has ended',
+    )
+  }
+  async function* counted() {
+    shared.downloads++
+    try {
+      yield* chunks
+    } finally {
+      shared.downloads--
+    }
+  }
+  return new Streamed(type, counted(), name)
+}
+
+function succeeded<T>(done: Done<T>): T {
+  if (done.error === 'NONE') return done
+  const { error, message } = done
+  if (error === 'INVALID_REGULAR_EXPRESSION') {
+    throw new HttpProblem('BAD_REQUEST', message, 'patterns have the syntax of RE2; a plain text is faster')
+  }
+  if (error === 'INVALID_REQUEST') throw new HttpProblem('BAD_REQUEST', message, 'see docs/http.md')
+  const kind = kindOfRefusal(error)
+  if (kind === 'denied') throw new HttpProblem('NOT_ALLOWED', message, 'reading records needs Read on the topic')
+  if (kind === 'unknownTopic') throw new HttpProblem('UNKNOWN_TOPIC', message, '/api/v1/topics lists the topics')
+  if (kind === 'failed') throw new HttpProblem('FAILED', message, "see the broker's log")
+  throw new HttpProblem('UNAVAILABLE', sentenceOf(done), 'try again, at any node')
+}
