@@ -18,6 +18,8 @@ const threadRestMsMax = 5
 
 /** More than that would soon fill memory, were it written at ease. */
 const floodBytesPerMs = 32 * 1024
+/** From here on the processor's time for many short writes counts more than the delay that a long one causes. */
+const steadyBytesPerMs = 8 * 1024
 const lookMs = 100
 
 /** Whether much is coming in, of a count of bytes that only grows. */
@@ -26,7 +28,7 @@ export class Inflow {
   readonly #bytesSoFar: () => number
   #lookedAtMs = 0
   #bytesBefore = 0
-  #isFlood = false
+  #bytesPerMs = 0
 
   constructor(clock: Clock, bytesSoFar: () => number) {
     this.#clock = clock
@@ -34,14 +36,23 @@ export class Inflow {
   }
 
   get isFlood(): boolean {
+    return this.#rate() > floodBytesPerMs
+  }
+
+  /** A flood is steady, too. */
+  get isSteady(): boolean {
+    return this.#rate() > steadyBytesPerMs
+  }
+
+  #rate(): number {
     const nowMs = this.#clock.monotonicMs()
     const tookMs = nowMs - this.#lookedAtMs
-    if (tookMs < lookMs) return this.#isFlood
+    if (tookMs < lookMs) return this.#bytesPerMs
     const bytes = this.#bytesSoFar()
-    this.#isFlood = bytes - this.#bytesBefore > tookMs * floodBytesPerMs
+    this.#bytesPerMs = (bytes - this.#bytesBefore) / tookMs
     this.#bytesBefore = bytes
     this.#lookedAtMs = nowMs
-    return this.#isFlood
+    return this.#bytesPerMs
   }
 }
 

@@ -140,6 +140,28 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['patient'])
   })
 
+  it('longer runs in one piece under a steady load, as far as memory allows', async () => {
+    const { diary, make, clock, state } = setUp(8 * pieceBytes)
+    const passSteadily = async (seconds: number) => {
+      for (let i = 0; i < 10 * seconds; i++) {
+        state.bytesSoFar += 2 << 20
+        await clock.run(100)
+      }
+    }
+    make('patient', 100)
+    await passSteadily(24)
+    assert.deepEqual(diary, [])
+    await passSteadily(2)
+    assert.deepEqual(diary.splice(0), ['patient'])
+    state.pressure = 0.25
+    make('pressed', 100)
+    await passSteadily(6)
+    assert.deepEqual(diary.splice(0), ['pressed'])
+    make('long', 8 * pieceBytes)
+    await passSteadily(1)
+    assert.deepEqual(diary, ['long'])
+  })
+
   it('a long run in pieces with a rest after each, until somebody waits for room', async () => {
     const { clock, diary, make, flusher } = setUp(8 * pieceBytes)
     make('long', 12 * pieceBytes, () => clock.advance(2))

@@ -5,7 +5,7 @@
  *   1. those that keep the oldest journal file, when the journal is longer than it should be or has no room;
  *   2. sealed segments, which wait for their seal file;
  *   3. the largest run, when it is worth a sync or memory is short;
- *   4. anything of some size that has been waiting for a while.
+ *   4. anything of some size that has been waiting for a while. Under a steady load runs grow for longer, and are written in fewer pieces.
  *
  * While nobody waits for it a run goes in pieces with rests, so that the journal has the disk. The rests become shorter as the journal comes near
  * its bound, where all producers would have to wait.
@@ -50,6 +50,10 @@ const nextShare = 1 / 8
 const urgentPressure = 0.75
 /** While much is coming in, runs that have their size go as fast as the disk can above this share. */
 const calmPressure = 1 / 16
+/** Under a steady load a run may grow for so many times `idleMs`, while the cache is less full than this. */
+const steadyIdleTimes = 5
+const steadyPressure = 1 / 4
+const steadyPieceBytes = 8 * pieceBytes
 /** Who waits for room asks again, at the latest when this has passed. */
 const hurryMs = 1500
 
@@ -187,11 +191,13 @@ export class Flusher {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
-    const bytesMax = isCalm ? Math.min(pieceBytes, this.#settings.runBytesMax) : this.#settings.runBytesMax
+    const { isSteady } = this.#inflow
+    const calmBytes = isSteady ? steadyPieceBytes : pieceBytes
+    const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
     // What makes no progress is not picked again until something changes there, which may be in this very moment.
     const since = this.#dirty.get(log) ?? beganMs
     this.#dirty.delete(log)
-    const didSomething = await log.flushNext(bytesMax, isCalm ? this.#pace : null).catch(error => {
+    const didSomething = await log.flushNext(bytesMax, isCalm && !isSteady ? this.#pace : null).catch(error => {
       this.#dirty.set(log, since)
       throw error
     })
@@ -246,7 +252,8 @@ export class Flusher {
     const { runBytes, thinBytes, idleMs } = this.#settings
     const isLong = this.#journal.isLong()
     const isUrgent = this.#isHurried || this.#pressure() >= urgentPressure
-    const waitingBefore = this.#clock.monotonicMs() - idleMs
+    const mayGrow = this.#inflow.isSteady && this.#pressure() < steadyPressure
+    const waitingBefore = this.#clock.monotonicMs() - (mayGrow ? steadyIdleTimes * idleMs : idleMs)
     return (log, since) => {
       const bytes = log.unflushedBytes
       const { awaitsSeal } = log

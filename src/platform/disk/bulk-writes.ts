@@ -13,10 +13,10 @@ import { writeAligned } from './direct-writes.ts'
 import type { FileCalls } from './file-calls.ts'
 
 /**
- * Shorter writes are not worth it. Runs are as long only while more is produced than the flusher writes at its ease: then the time of
+ * Shorter writes are not worth it. Runs are as long only while megabytes are produced each second: then the time of
  * the processor counts more than a later reader's.
  */
-export const bulkBytesMin = 1 << 20
+export const bulkBytesMin = 512 << 10
 /** Of the file systems below. */
 const blockBytes = 4096
 /** ext4 and XFS, by the numbers of statfs(2). Others may not show at once to readers of the cache what went past it. */
