@@ -15,6 +15,7 @@ import type { Network } from '../io/network.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import type { Random } from '../io/random.ts'
 import type { Volume } from '../io/volume.ts'
+import { commitPaceSettings } from '../log/commit-pace.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { NodeSettings } from '../node/ports.ts'
@@ -82,6 +83,8 @@ export function nodeLogSettings(options: {
   readonly acceptDataLoss: boolean
   /** Members of a cluster write large runs once, too. Left out for no. */
   readonly clusterWritesOnce?: boolean
+  /** Only where something else keeps the process alive, as the timer of a wait does not. Left out for no waits. */
+  readonly commitIntervalMs?: number
 }): LogStoreSettings {
   const fileBytes = Math.min(32 * mib, Math.max(4 * mib, Math.floor(options.journalBytes / 8 / 4096) * 4096))
   return {
@@ -94,6 +97,7 @@ export function nodeLogSettings(options: {
       // Larger ones have left the processor's caches when they are written: a fifth more CPU, and more memory in flight.
       groupBytesMax: 2 * mib,
       markDelayMs: 25,
+      pace: commitPaceSettings(options.commitIntervalMs ?? 0),
     },
     cacheBytes: options.cacheBytes,
     flush: {

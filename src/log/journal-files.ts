@@ -14,6 +14,7 @@ import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import { BackgroundPace, pieceBytes } from './background-pace.ts'
+import type { CommitPaceSettings } from './commit-pace.ts'
 import { DiskRoom } from './disk-room.ts'
 import {
   encodeFileHeader,
@@ -40,6 +41,8 @@ export interface JournalSettings {
   readonly groupBytesMax: number
   /** How long the last group stays unproven when nothing follows it. */
   readonly markDelayMs: number
+  /** Left out where no group waits for more batches. */
+  readonly pace?: CommitPaceSettings | undefined
   /** Members of a cluster state their copies in the journal, whose version is then the one that knows such entries. */
   readonly statesCopies?: boolean
 }
@@ -82,6 +85,8 @@ export interface FoundFiles {
 
 const spareTarget = 2
 const zeros = Buffer.alloc(pieceBytes)
+/** Long enough to bypass the page cache, whose pages the journal's first writes would only have to drop again. */
+const hurriedPieceBytes = 8 * pieceBytes
 const retryMs = 250
 const looksPerAttempt = 20
 /** Where a file is full sooner than that, the next one is made as fast as the disk can. */
@@ -377,10 +382,12 @@ export class JournalFiles {
     const name = `${journalFolder}/${String(this.#nextSlot++).padStart(6, '0')}.journal`
     const file = await RenewableFile.open(this.#disk, name, 'create')
     try {
-      for (let at = 0; at < bytes; at += pieceBytes) {
+      for (let at = 0; at < bytes; ) {
         const beganMs = this.#clock.monotonicMs()
-        await file.write([zeros.subarray(0, Math.min(pieceBytes, bytes - at))], at)
-        if (when === 'background' && at + pieceBytes < bytes) await this.#yieldDisk(file, name, beganMs)
+        const count = Math.min(this.#pace.isHurried ? hurriedPieceBytes : pieceBytes, bytes - at)
+        await file.write(zerosOf(count), at)
+        at += count
+        if (when === 'background' && at < bytes) await this.#yieldDisk(file, name, beganMs)
       }
       await syncFile(file, name)
       await file.write([this.#header(unusedFileSeq, bytes, 0)], 0)
@@ -422,6 +429,10 @@ export class JournalFiles {
     await file.file.close().catch(unlessPassing)
     await this.#disk.remove(file.name).catch(unlessPassing)
   }
+}
+
+function zerosOf(bytes: number): Buffer[] {
+  return Array.from({ length: Math.ceil(bytes / pieceBytes) }, (_, i) => zeros.subarray(0, bytes - i * pieceBytes))
 }
 
 function unlessPassing(error: unknown): void {

@@ -2,7 +2,7 @@
  * The journal: one stream of entries per disk, shared by all partitions, by the metadata's Raft log and by marks. Its promise
  * is the product's: an entry's `durable` runs only after the sync that covers it has returned.
  *
- * There is at most one sync in flight and no timer in front of it: what arrives meanwhile is the next group. No group is
+ * There is at most one sync in flight: what arrives meanwhile is the next group. Only a busy journal waits longer (`commit-pace.ts`). No group is
  * written before the sync of the one before has returned, so any valid byte of group N+1 proves N durable. When nothing
  * follows, a mark (a group without entries) proves the last one.
  *
@@ -14,6 +14,7 @@ import { isDiskFull, isPassing, TidelogError } from '../base/errors.ts'
 import { Histogram, latencyBoundsMs } from '../base/histogram.ts'
 import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
+import { CommitPace } from './commit-pace.ts'
 import { DiskRoom } from './disk-room.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import {
@@ -21,6 +22,7 @@ import {
   encodeEntryHeader,
   encodeGroupHeader,
   entryHeaderBytes,
+  entryKinds,
   groupHeaderBytes,
   sectorBytes,
   toSector,
@@ -103,6 +105,9 @@ export class Journal {
   readonly #forwarded: Forwarded
   readonly #room: DiskRoom
   readonly #queue = new JournalQueue()
+  readonly #pace: CommitPace | null
+  /** Ends the wait for more batches; null while there is none. */
+  #endGathering: (() => void) | null = null
   /** What commits have taken of the reserve since there was a spare file. */
   #reserveUsed = 0
   /** The file of which a sync has covered all that was in it when this process found it. */
@@ -147,6 +152,7 @@ export class Journal {
     this.#onShort = options.onShort ?? (() => {})
     this.#forwarded = options.forwarded ?? { isDue: false, begin: () => [] }
     this.#room = options.room ?? new DiskRoom()
+    this.#pace = options.settings.pace === undefined ? null : new CommitPace(options.clock, options.settings.pace)
     this.#file = options.at.file
     this.#position = options.at.position
     this.#groupSeq = options.at.groupSeq
@@ -211,6 +217,7 @@ export class Journal {
     // Whoever comes too late is not answered, as after a failure: it has no acknowledgement to wait for.
     if (this.#failed || this.#closing) return
     this.#queue.push(entry)
+    if (this.#pace !== null) this.#tellPace(this.#pace, entry)
     this.#start()
   }
 
@@ -225,6 +232,7 @@ export class Journal {
     this.#closing = true
     this.#markTimer?.cancel()
     this.#wake?.()
+    this.#endGathering?.()
     await this.#running
     // A descriptor that has told of a full disk is not used again.
     if (!this.#failed && !this.#room.isRefused('journal') && this.#provenBefore < this.#durableBefore) {
@@ -249,10 +257,39 @@ export class Journal {
 
   async #run(): Promise<void> {
     try {
-      while ((this.#queue.length > 0 || this.#markWanted) && !this.#failed) await this.#commitGroup()
+      // The other batches of the same request, or of the same read from another node, join the first one.
+      if (this.#pace !== null) await null
+      while ((this.#queue.length > 0 || this.#markWanted) && !this.#failed) {
+        const waitMs = this.#closing ? 0 : (this.#pace?.waitMs() ?? 0)
+        if (waitMs > 0) await this.#gather(waitMs)
+        await this.#commitGroup()
+      }
     } catch (error) {
       this.#fail(error)
     }
+  }
+
+  /** Only producers' batches wait for each other. A checkpoint neither begins a wait nor ends one. */
+  #tellPace(pace: CommitPace, entry: JournalEntry): void {
+    const isOrdinary = entry.kind === entryKinds.batch && entry.isCommit !== true && entry.isEager !== true
+    if (isOrdinary) pace.noteBatch(entry.end - entry.base, entry.body.length)
+    else if (entry.kind !== entryKinds.checkpoint) pace.noteUrgent()
+    if (pace.isDue) this.#endGathering?.()
+  }
+
+  #gather(waitMs: number): Promise<void> {
+    return new Promise(resolve => {
+      const timer = this.#clock.setTimer(waitMs, () => {
+        this.#endGathering = null
+        this.#pace?.noteWaited()
+        resolve()
+      })
+      this.#endGathering = () => {
+        this.#endGathering = null
+        timer.cancel()
+        resolve()
+      }
+    })
   }
 
   async #commitGroup(): Promise<void> {
@@ -264,12 +301,14 @@ export class Journal {
     const bytesMax = Math.min(this.#settings.groupBytesMax, file.bytes - this.#position)
     this.#markWanted = false
     const entries = this.#queue.gather(first, bytesMax, this.#lastRank())
+    this.#pace?.noteBegun(this.#queue.length === 0)
     const { chunks, bytes } = this.#encode(file, entries)
     if (this.#files.hasSpare) this.#reserveUsed = 0
     else if (entries.some(entry => entry.isCommit)) this.#reserveUsed += bytes
     const isFirst = this.#position === sectorBytes
     if (isFirst) chunks.unshift(this.#files.headerOf(file))
     if (!(await this.#store(file, chunks, isFirst ? 0 : this.#position, entries))) return
+    this.#pace?.noteSynced()
     this.stats.groups++
     this.stats.entries += entries.length
     this.stats.bytes += bytes

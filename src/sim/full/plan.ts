@@ -9,7 +9,7 @@ import { type CompactionSettings, compactionSettings, type ScrubSettings } from 
 import { type ArchiveSettings, archiveSettings } from '../../config/tiering-settings.ts'
 import type { NodeSettings } from '../../node/ports.ts'
 import { nodeSettings } from '../../node/settings.ts'
-import { drawTuning, type NodeTuning } from '../single/tuning.ts'
+import { commitPaceOf, drawTuning, type NodeTuning } from '../single/tuning.ts'
 
 /** What a scenario asks for. */
 export interface Wishes {
@@ -160,6 +160,7 @@ function sizesOf(drawn: NodeTuning, seed: number): NodeTuning {
     journalBytes: Math.max(drawn.journalBytes, 1 << 20),
     cacheBytes: Math.max(drawn.cacheBytes, 1 << 18),
     clusterWritesOnce,
+    commitPace: commitPaceOf(seed),
     // Batches are short here, and what goes straight to files is to be cut off now and then: nearly all that there is, or the longer ones.
     straightBytesMin: clusterWritesOnce && drawn.straightBytesMin === 0 ? 400 : Math.min(drawn.straightBytesMin, 128),
   }

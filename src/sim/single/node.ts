@@ -193,6 +193,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
         sparesMax: 4,
         groupBytesMax: tuning.groupBytesMax,
         markDelayMs: tuning.markDelayMs,
+        pace: tuning.commitPace,
       },
       cacheBytes: tuning.cacheBytes,
       flush: {

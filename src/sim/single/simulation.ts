@@ -14,7 +14,7 @@ import { idempotentProducer, plainProducer } from './producers.ts'
 import { catchUpReader, tailReader } from './readers.ts'
 import { TextWorkload } from './text-clients.ts'
 import { groundOf, makeTopics } from './transactions.ts'
-import { type Crowd, drawCrowd, drawProfile, drawTuning, type NodeTuning } from './tuning.ts'
+import { type Crowd, commitPaceOf, drawCrowd, drawProfile, drawTuning, type NodeTuning } from './tuning.ts'
 import { type Profile, Workload } from './workload.ts'
 import { type Counts, inFull, type OpenNode, World } from './world.ts'
 
@@ -71,7 +71,7 @@ export class Simulation {
   constructor(options: RunOptions) {
     const prng = new Prng(options.seed)
     const overrides = options.scenario.overrides?.(prng.fork()) ?? {}
-    this.tuning = { ...drawTuning(prng.fork()), ...overrides.tuning }
+    this.tuning = { ...drawTuning(prng.fork()), commitPace: commitPaceOf(options.seed), ...overrides.tuning }
     const profile = { ...drawProfile(prng.fork(), this.tuning), ...overrides.profile }
     this.crowd = { ...drawCrowd(prng.fork(), profile), ...overrides.crowd }
     this.world = new World(prng.uint32(), options.openWith(this.tuning))

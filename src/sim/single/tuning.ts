@@ -6,6 +6,7 @@
 import type { Prng } from '../../base/prng.ts'
 import type { CompactionSettings } from '../../config/compaction-settings.ts'
 import type { ArchiveSettings } from '../../config/tiering-settings.ts'
+import type { CommitPaceSettings } from '../../log/commit-pace.ts'
 import type { TransactionsPlan } from '../transactions/workload.ts'
 import type { AdminHabits } from './admin.ts'
 import type { GroupsPlan } from './group-workload.ts'
@@ -21,6 +22,7 @@ export interface NodeTuning {
   readonly journalBytes: number
   readonly groupBytesMax: number
   readonly markDelayMs: number
+  readonly commitPace?: CommitPaceSettings | undefined
   readonly cacheBytes: number
   readonly flushRunBytes: number
   readonly flushRunBytesMax: number
@@ -82,6 +84,12 @@ export function drawTuning(prng: Prng): NodeTuning {
   // Follows from the rest: another draw would make other runs of all seeds.
   const straightBytesMin = drawn.cacheBytes === 131_072 ? drawn.flushRunBytes / 4 : 0
   return { ...drawn, straightBytesMin }
+}
+
+/** In half of the runs the journal waits for more batches, and much more readily than in production. */
+export function commitPaceOf(seed: number): CommitPaceSettings | undefined {
+  if (Math.floor(seed / 32) % 2 === 0) return undefined
+  return { intervalMs: seed % 3 === 0 ? 20 : 6, periodMs: 50, recordsMin: 1, groupsMin: 1, bytesMax: 8192 }
 }
 
 export function drawProfile(prng: Prng, tuning: NodeTuning): Profile {
