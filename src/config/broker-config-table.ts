@@ -333,8 +333,16 @@ const otherConfigs = [
   {
     name: 'tidelog.cluster.write.once',
     type: 'boolean',
-    default: 'false',
-    doc: 'Experimental. Whether the nodes of a cluster write large ranges of batches only to their segment files, bypassing the journal, as a standalone broker does. Raised the throughput of three nodes on one machine from 80 to 123 MB/s.',
+    default: 'true',
+    doc: 'Whether the nodes of a cluster write large ranges of batches only to their segment files, bypassing the journal, as a standalone broker does. With `false` they write every byte twice. Nodes may differ in this setting.',
+  },
+  {
+    name: 'tidelog.commit.interval.ms',
+    type: 'int',
+    default: '4',
+    min: 0,
+    max: 50,
+    doc: 'A node that receives over 1,500 records a second in overlapping requests syncs them at this interval, as long as that does not lower their rate. This saves CPU time, and delays an acknowledgement by at most the interval. With `0` the node never waits. An embedded broker never does.',
   },
   {
     name: 'tidelog.io.uring',

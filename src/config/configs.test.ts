@@ -308,7 +308,8 @@ test('broker settings follow from their configs', () => {
     'num.partitions': '12',
     'broker.rack': 'cellar',
     'connections.max.idle.ms': '-1',
-    'tidelog.cluster.write.once': 'true',
+    'tidelog.cluster.write.once': 'false',
+    'tidelog.commit.interval.ms': '0',
     'tidelog.journal.bytes': '67108864',
   })
   assert.equal(settings.autoCreateTopics, false)
@@ -316,8 +317,10 @@ test('broker settings follow from their configs', () => {
   assert.equal(settings.rack, 'cellar')
   assert.equal(settings.connectionIdleMsMax, -1)
   assert.equal(settings.journalBytesMax, 67_108_864)
-  assert.equal(settings.clusterWritesOnce, true)
-  assert.equal(brokerConfigs().settings.clusterWritesOnce, false)
+  assert.equal(settings.clusterWritesOnce, false)
+  assert.equal(brokerConfigs().settings.clusterWritesOnce, true)
+  assert.equal(settings.commitIntervalMs, 0)
+  assert.equal(brokerConfigs().settings.commitIntervalMs, 4)
   assert.equal(brokerConfigs().settings.rack, null)
 })
 

@@ -61,6 +61,7 @@ export interface BrokerSettings {
   readonly journalBytesMax: number
   readonly logCacheBytesMax: number
   readonly clusterWritesOnce: boolean
+  readonly commitIntervalMs: number
   readonly requestBudgetBytesMax: number
   readonly textFrameBytesMax: number
   readonly groupInitialRebalanceDelayMs: number
@@ -371,6 +372,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       journalBytesMax: number('tidelog.journal.bytes'),
       logCacheBytesMax: number('tidelog.log.cache.bytes'),
       clusterWritesOnce: flag('tidelog.cluster.write.once'),
+      commitIntervalMs: number('tidelog.commit.interval.ms'),
       requestBudgetBytesMax: number('tidelog.request.budget.bytes'),
       textFrameBytesMax: number('text.max.frame.bytes'),
       groupInitialRebalanceDelayMs: number('group.initial.rebalance.delay.ms'),

@@ -39,6 +39,7 @@ export function processHost({ broker, acceptDataLoss }: Settings): Host {
       openFilesMax: Math.floor(openFilesLimit() / 2),
       acceptDataLoss,
       clusterWritesOnce: broker.settings.clusterWritesOnce,
+      commitIntervalMs: broker.settings.commitIntervalMs,
     }),
     usesAddOns: true,
     service: kafkaService,

@@ -4,7 +4,7 @@
  *
  *     KILLS_CYCLES=100 KILLS_SEED=7 npm run kills -- --cluster
  *     KILLS_CYCLES=5 KILLS_FAULT='in turns' npm run kills -- --cluster      of one kind only: see cluster-faults.ts
- *     KILLS_SET='tidelog.cluster.write.once=true' npm run kills -- --cluster      with other settings on every node; several with commas
+ *     KILLS_SET='tidelog.cluster.write.once=false' npm run kills -- --cluster      with other settings on every node; several with commas
  *
  * A seed decides what happens and when, not how the machine schedules it all: it makes runs alike, not the same.
  */

@@ -4,7 +4,7 @@
  *
  *     KILLS_SEED=7 KILLS_ROUNDS=10 npm run kills -- --elastic       so many times from three nodes to six and back
  *     KILLS_CHANCE=0.5 npm run kills -- --elastic                   a node is killed during only half of the operations
- *     KILLS_SET='tidelog.cluster.write.once=true' npm run kills -- --elastic
+ *     KILLS_SET='tidelog.cluster.write.once=false' npm run kills -- --elastic
  */
 import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
