@@ -14,7 +14,16 @@ import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions,
 export interface ClusterStartOptions
   extends Pick<
     BrokerStartOptions,
-    'configs' | 'memoryBytesMax' | 'callsMax' | 'users' | 'tls' | 'logLevel' | 'onFatal' | 'stateless' | 'journalStore'
+    | 'configs'
+    | 'memoryBytesMax'
+    | 'callsMax'
+    | 'users'
+    | 'tls'
+    | 'logLevel'
+    | 'onFatal'
+    | 'stateless'
+    | 'journalStore'
+    | 'console'
   > {
   /** How many; 3 when left out. They are numbered from 1 on. */
   readonly brokers?: number
@@ -22,7 +31,7 @@ export interface ClusterStartOptions
   readonly racks?: readonly string[]
   /** Opens the text protocol's port of each broker. */
   readonly text?: boolean
-  /** Opens the port of health, metrics and the JSON API of each broker. */
+  /** Opens the port of the console, health, metrics and the JSON API of each broker. */
   readonly http?: boolean
 }
 
@@ -44,6 +53,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'onFatal',
   'text',
   'http',
+  'console',
 ] satisfies (keyof ClusterStartOptions)[])
 
 export interface CheckedClusterOptions extends CheckedOptions {

@@ -6,7 +6,14 @@ import { nodeLogSettings } from '../engine/settings.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
-import { type DoorPort, type LogLevel, logLevels, type Settings } from '../server/settings/settings.ts'
+import {
+  type ConsoleMode,
+  consoleModes,
+  type DoorPort,
+  type LogLevel,
+  logLevels,
+  type Settings,
+} from '../server/settings/settings.ts'
 import { shown, wrongOption } from './failure.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'
@@ -23,8 +30,10 @@ export interface BrokerStartOptions {
   readonly port?: number
   /** The text protocol's port: closed when left out or false, true or 0 for a free one. */
   readonly text?: boolean | number
-  /** The port of health, metrics and the JSON API: closed when left out or false, true or 0 for a free one. */
+  /** The port of the console, health, metrics and the JSON API: closed when left out or false, true or 0 for a free one. */
   readonly http?: boolean | number
+  /** With `http`, as `--console`: `'on'` when left out. */
+  readonly console?: ConsoleMode
   /** Broker configs under Kafka's own names, as in `{ 'num.partitions': 3 }`; docs/configs.md has them all. */
   readonly configs?: Readonly<Record<string, string | number | boolean>>
   /** With `storage: 'memory'`, what it may hold; beyond that producers are told that the disk is full. 1 GiB when left out. */
@@ -85,6 +94,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'port',
   'text',
   'http',
+  'console',
   'configs',
   'memoryBytesMax',
   'callsMax',
@@ -102,6 +112,10 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
     throw wrongOption(`logLevel must be silent or one of ${logLevels.join(', ')}, not ${shown(logLevel)}.`)
   }
   if (onFatal !== undefined && typeof onFatal !== 'function') throw wrongOption('onFatal must be a function.')
+  const { console: mode } = options
+  if (mode !== undefined && !consoleModes.includes(mode)) {
+    throw wrongOption(`console must be one of ${consoleModes.join(', ')}, not ${shown(mode)}.`)
+  }
   const dir = directoryOf(options.storage ?? 'memory')
   const { stateless: isStateless = false } = options
   if (typeof isStateless !== 'boolean') throw wrongOption(`stateless must be true or false, not ${shown(isStateless)}.`)
@@ -137,6 +151,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
       textPort: doorOption('text', options.text),
       httpPort: doorOption('http', options.http),
       httpNames: [],
+      ...(mode !== undefined && { console: mode }),
       makesCertificate: false,
       firstUser: first === undefined ? null : { name: first[0], password: first[1] },
       insecureListen: false,

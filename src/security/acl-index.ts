@@ -72,16 +72,23 @@ export class AclIndex {
   }
 
   decide(question: Question): Verdict {
-    let verdict: Verdict = 'silent'
+    const found = this.deciding(question)
+    if (typeof found === 'string') return found === 'silent' ? 'silent' : 'denied'
+    return found.permission === permissions.DENY ? 'denied' : 'allowed'
+  }
+
+  /** A deny that matches, or else the first allow. `unmatched`: the resource has rules, and none matches. */
+  deciding(question: Question): Acl | 'unmatched' | 'silent' {
+    let found: Acl | 'unmatched' | 'silent' = 'silent'
     for (const rules of this.#rulesFor(question.resourceType, question.resourceName)) {
       for (const acl of rules) {
-        if (verdict === 'silent') verdict = 'denied'
+        if (found === 'silent') found = 'unmatched'
         if (!concerns(acl, question) || !covers(acl, question.operation)) continue
-        if (acl.permission === permissions.DENY) return 'denied'
-        verdict = 'allowed'
+        if (acl.permission === permissions.DENY) return acl
+        if (found === 'unmatched') found = acl
       }
     }
-    return verdict
+    return found
   }
 
   /** Whether there is a resource of the type, or could be one, that a rule lets the principal do this with. */

@@ -3,15 +3,19 @@ import { asError } from '../base/errors.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { loadInSteps } from '../platform/load-in-steps.ts'
+import { nodeRandom } from '../platform/random.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import { isTaken } from '../platform/sockets/bind.ts'
 import { version } from '../platform/version.ts'
 import type { Authenticator } from '../security/authentication.ts'
+import { Sessions } from './auth/sessions.ts'
 import type { Backend } from './backend.ts'
 import { Callers } from './http/callers.ts'
+import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
 import { HttpServer } from './http/server.ts'
+import { ChangeLog } from './http/writes/change-log.ts'
 import { WriteService } from './http/writes/service.ts'
 import { WriteTable } from './http/writes/table.ts'
 import { recoveryOnly } from './kafka/dispatch.ts'
@@ -21,7 +25,7 @@ import { defaultLimits } from './net/connection-limits.ts'
 import { Waits } from './net/waits.ts'
 import type { NodeTls } from './open-tls.ts'
 import { ownAddress } from './settings/cluster-settings.ts'
-import type { DoorPort } from './settings/settings.ts'
+import type { DoorPort, Settings } from './settings/settings.ts'
 import type { Startup } from './startup.ts'
 import { TextServer } from './text/server.ts'
 
@@ -66,17 +70,20 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpServ
   const { settings, log, loginLog, health, opened } = startup
   const { host, advertise, cluster, httpNames } = settings
   const own = [host, advertise?.host, cluster === null ? undefined : ownAddress(cluster).host]
+  const httpLog = new RateLimitedLog(log.child({ component: 'http' }), nodeClock)
   const http = await openOptional(settings.httpPort, log, port =>
     HttpServer.open({
       host,
       port,
       hosts: new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames]),
       writePolicy: settings.httpWrites,
-      writePaths: writeTable,
+      consoleMode: settings.console,
+      writePaths: routesFor(settings).table,
+      pages: consolePages(httpLog),
       health,
       tls: tls.main,
       clock: nodeClock,
-      log: new RateLimitedLog(log.child({ component: 'http' }), nodeClock),
+      log: httpLog,
       loginLog,
     }),
   )
@@ -185,12 +192,17 @@ interface OpenDoors {
   readonly http: HttpServer
 }
 
-const loadRoutes = () => import('./http/routes/all.ts')
-const writeTable = new WriteTable(loadRoutes)
+const loadAll = () => import('./http/routes/all.ts')
+const loadBasic = () => import('./http/routes/basic.ts')
+const allRoutes = { load: loadAll, table: new WriteTable(loadAll) }
+const basicRoutes = { load: loadBasic, table: new WriteTable(loadBasic) }
+
+/** A node whose console is off never loads the console's routes. */
+const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
 
 /** From now on HTTP answers more than health. Its routes are loaded by the first request for one. */
 function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text, http }: OpenDoors): LoopDelay {
-  const { settings, host, onFatal, opened, startedAtMs } = startup
+  const { settings, host, log, onFatal, opened, startedAtMs } = startup
   const { backend, authenticator } = parts
   const loopDelay = new LoopDelay(nodeClock)
   const subject = {
@@ -204,10 +216,17 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     requestBytes: () => kafka.requestBytes,
     loopDelayMs: loopDelay.ms,
   }
-  const callers = new Callers(authenticator, settings.tls)
+  const routes = routesFor(settings)
+  const callers = new Callers({
+    authenticator,
+    tls: settings.tls,
+    users: () => backend().engine.security.state.users,
+    sessions: new Sessions({ clock: nodeClock, random: nodeRandom, reauthMs: settings.broker.settings.sessionMsMax }),
+  })
   const waits = new Waits()
   const writes = new WriteService({
-    table: writeTable,
+    table: routes.table,
+    changes: new ChangeLog(log.child({ component: 'changes' }), nodeClock),
     subject,
     waits,
     pass: host.pass,
@@ -220,9 +239,9 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
   opened.defer(() => writes.close(graceMsMax))
   const build = async () => {
     await loadInSteps('fastify', import.meta.filename)
-    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), loadRoutes()])
+    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), routes.load()])
     const onFault = (error: unknown, path: string) => reportFault(backend(), error, path)
-    return buildApp({ subject, reads, waits, callerOf: request => callers.of(request), pace: http.pace, onFault })
+    return buildApp({ subject, reads, waits, callers, pace: http.pace, onFault })
   }
   http.serve(build, callers, writes)
   return loopDelay

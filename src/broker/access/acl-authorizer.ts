@@ -5,7 +5,8 @@
 
 import type { AccessSettings } from '../../config/access-settings.ts'
 import type { SecurityStore } from '../../engine/api/security-store.ts'
-import { operations, resourceTypes } from '../../security/acl.ts'
+import { type Acl, operations, permissions, resourceTypes } from '../../security/acl.ts'
+import type { AclIndex, Question } from '../../security/acl-index.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
 import type { Access, AccessRule, Resource } from './api-permissions.ts'
 
@@ -20,6 +21,11 @@ const typeNumbers: Readonly<Record<Resource, number>> = {
 const rememberedMax = 10_000
 /** No rule can name it, so those that hold for it hold for every name. */
 const nobodysName = '\0'
+
+export interface Decision {
+  readonly isAllowed: boolean
+  readonly by: Acl | 'not-enforced' | 'super-user' | 'no-matching-acl' | 'resource-without-acls'
+}
 
 export class AclAccess {
   readonly #store: SecurityStore
@@ -94,10 +100,19 @@ export class AclAccess {
     rule: Pick<AccessRule, 'resource' | 'operation'>,
     resourceName: string,
   ): boolean {
-    if (this.isSuper(who.principal) || (who.alias !== undefined && this.isSuper(who.alias))) return true
     const operation = operations[rule.operation]
-    const resourceType = typeNumbers[rule.resource]
-    const verdict = this.#store.state.acls.decide({ ...who, operation, resourceType, resourceName })
-    return verdict === 'allowed' || (verdict === 'silent' && this.#settings.isOpenWithoutRules)
+    return this.explain({ ...who, operation, resourceType: typeNumbers[rule.resource], resourceName }).isAllowed
+  }
+
+  /** Every check is decided here. `acls` are others than the cluster's for a preview. */
+  explain(question: Question, acls: AclIndex = this.#store.state.acls): Decision {
+    const { principal, alias } = question
+    if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }
+    if (this.isSuper(principal) || (alias !== undefined && this.isSuper(alias)))
+      return { isAllowed: true, by: 'super-user' }
+    const found = acls.deciding(question)
+    if (found === 'silent') return { isAllowed: this.#settings.isOpenWithoutRules, by: 'resource-without-acls' }
+    if (found === 'unmatched') return { isAllowed: false, by: 'no-matching-acl' }
+    return { isAllowed: found.permission === permissions.ALLOW, by: found }
   }
 }

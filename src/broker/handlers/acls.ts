@@ -158,7 +158,7 @@ function whyNoFilter({ resourceType, patternType, operation, permission }: AclFi
 const nameCharsMax = 32_767
 
 /** What is wrong with a rule, mostly in Apache Kafka's words; null when nothing is. One that can never hold is no mistake. */
-function whyNoAcl(acl: Acl): string | null {
+export function whyNoAcl(acl: Acl): string | null {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   if (!isOneOf(resourceTypes, resourceType)) return 'Invalid resourceType'
   if (patternType !== patternTypes.LITERAL && patternType !== patternTypes.PREFIXED) return 'Invalid patternType'

@@ -14,7 +14,7 @@ export const methods = 'GET, HEAD, OPTIONS'
 export function refuse(request: IncomingMessage, response: ServerResponse, refusal: Problem, allow = methods): void {
   if ((hasBody(request) && !request.readableEnded) || refusal.code === 'BAD_REQUEST')
     response.setHeader('connection', 'close')
-  response.setHeaders(new Map(Object.entries(headersOf(refusal, allow))))
+  response.setHeaders(new Map(Object.entries(headersOf(refusal, request, allow))))
   answer(request, response, problemStatus[refusal.code], refusal)
 }
 
@@ -27,9 +27,17 @@ export function answer({ method }: IncomingMessage, response: ServerResponse, st
 }
 
 /** What else a refusal must say (RFC 9110, 15.5.2, 15.5.6 and 15.5.22). */
-export function headersOf({ code }: Problem, allow = methods): Readonly<Record<string, string>> {
+export function headersOf(
+  { code }: Problem,
+  request: IncomingMessage | null,
+  allow = methods,
+): Readonly<Record<string, string>> {
   if (code === 'METHOD_NOT_ALLOWED') return { allow }
-  if (code === 'LOGIN_REQUIRED') return { 'www-authenticate': 'Basic realm="tidelog", charset="UTF-8"' }
+  if (code === 'LOGIN_REQUIRED') {
+    // For the scheme Basic, a browser would open its own dialog over the console's login page.
+    const hasLoginPage = request !== null && isFromConsole(request)
+    return { 'www-authenticate': hasLoginPage ? 'Session realm="tidelog"' : 'Basic realm="tidelog", charset="UTF-8"' }
+  }
   return code === 'UPGRADE_REQUIRED' ? { upgrade: 'websocket', connection: 'Upgrade, close' } : {}
 }
 
@@ -45,7 +53,7 @@ export function refuseRaw(socket: Duplex, refusal: Problem): void {
   const body = `${JSON.stringify(refusal)}\n`
   const headers = {
     ...answerHeaders,
-    ...headersOf(refusal),
+    ...headersOf(refusal, null),
     'content-length': Buffer.byteLength(body),
     date: new Date(nowMs()).toUTCString(),
     connection: 'close',
@@ -53,6 +61,8 @@ export function refuseRaw(socket: Duplex, refusal: Problem): void {
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   socket.end(`HTTP/1.1 ${status} ${http.STATUS_CODES[status]}\r\n${lines.join('')}\r\n${body}`, () => socket.destroy())
 }
+
+export const isFromConsole = ({ headers }: IncomingMessage): boolean => headers['x-tidelog-console'] !== undefined
 
 export function hasBody({ headers }: IncomingMessage): boolean {
   const length = headers['content-length']

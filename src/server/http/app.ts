@@ -12,6 +12,7 @@ import type { Caller } from '../auth/caller.ts'
 import type { Waits } from '../net/waits.ts'
 import { headersOf } from './answer.ts'
 import { apiRoutes, type Route, routeRules } from './api.ts'
+import type { Callers } from './callers.ts'
 import { packed, takesGzip } from './gzip.ts'
 import { MetricsPage } from './metrics-page.ts'
 import type { Pace } from './pace.ts'
@@ -19,8 +20,9 @@ import { HttpProblem, type Problem, problem, problemStatus } from './problem.ts'
 import { type ReadCall, type ReadRoutes, Streamed } from './read-route.ts'
 import { Streams } from './streams.ts'
 import { type Subject, seenBy } from './subject.ts'
+import type { Permissions } from './write-guard.ts'
 
-export type App = (request: IncomingMessage, response: ServerResponse) => void
+export type App = (request: IncomingMessage, response: ServerResponse, permissions: () => Permissions) => void
 
 export interface AppOptions {
   readonly subject: Subject
@@ -28,8 +30,7 @@ export interface AppOptions {
   readonly reads: ReadRoutes
   /** Stopped when the node stops. */
   readonly waits: Waits
-  /** Who asks. */
-  readonly callerOf: (request: IncomingMessage) => Promise<Caller>
+  readonly callers: Callers
   /** Charged for long answers. */
   readonly pace: Pace
   /** Told of what a route threw that is no answer. */
@@ -48,7 +49,7 @@ export function buildApp(options: AppOptions): Promise<App> {
   return withRealTicks(() => startFastify(options))
 }
 
-async function startFastify({ subject, reads, waits, callerOf, pace, onFault }: AppOptions): Promise<App> {
+async function startFastify({ subject, reads, waits, callers, pace, onFault }: AppOptions): Promise<App> {
   const onError = (error: unknown, request: FastifyRequest, reply: FastifyReply) => {
     const answer = problemOf(error)
     if (answer.code === 'FAILED') onFault(error, pathOf(request.url))
@@ -79,20 +80,27 @@ async function startFastify({ subject, reads, waits, callerOf, pace, onFault }: 
   )
   app.setErrorHandler(onError)
   const streams = new Streams()
-  for (const [path, { rule, run }] of Object.entries({ ...basicRoutes, ...reads })) {
+  const permissions = new WeakMap<IncomingMessage, () => Permissions>()
+  for (const [path, { rule, showsRecords, isPublic, run }] of Object.entries({ ...basicRoutes, ...reads })) {
     app.get(path, async ({ raw, params, query }, reply) => {
-      const caller = await callerOf(raw)
+      const permissionsOf = permissions.get(raw) as () => Permissions
+      const refusal = showsRecords ? permissionsOf().records : null
+      if (refusal !== null) return refuse(reply, refusal)
+      const caller = await (isPublic ? callers.identify(raw) : callers.of(raw))
       refuseStrangers(subject, caller, path, rule)
       const seen = seenBy(subject, caller)
       const wait = new RequestWait(waits, raw)
       try {
-        const call = { params, query, signal: () => wait.signal } as ReadCall
+        const client = () => ({ ...permissionsOf(), caller, methods: callers.methodsFor(caller) })
+        const call = { params, query, signal: () => wait.signal, client } as ReadCall
+        if (isPublic) return await run(seen, call)
         const result = await withinQuota(subject, caller, () => run(seen, call))
         if (!(result instanceof Streamed)) return result
         streams.requireRoom()
         reply.hijack()
         const beforeChunk = async () => {
           await seen.gateway().quiet(['request_percentage', 'consumer_byte_rate'])
+          callers.confirm(caller)
         }
         return await streams.send(raw, reply.raw, result, { signal: wait.signal, beforeChunk }).catch(error => {
           if (!(error instanceof HttpProblem)) onFault(error, path)
@@ -107,7 +115,7 @@ async function startFastify({ subject, reads, waits, callerOf, pace, onFault }: 
   }))
   const metrics = new MetricsPage(subject)
   app.get('/metrics', async ({ raw, headers }, reply) => {
-    const caller = await callerOf(raw)
+    const caller = await callers.of(raw)
     refuseStrangers(subject, caller, '/metrics', routeRules['/metrics'])
     const form = takesGzip(headers['accept-encoding']) ? 'gzip' : 'text'
     const page = await withinQuota(subject, caller, () => metrics.as(form))
@@ -115,7 +123,10 @@ async function startFastify({ subject, reads, waits, callerOf, pace, onFault }: 
     return (form === 'gzip' ? reply.header('content-encoding', 'gzip') : reply).send(page)
   })
   await app.ready()
-  return (request, response) => app.routing(request, response)
+  return (request, response, permissionsOf) => {
+    permissions.set(request, permissionsOf)
+    app.routing(request, response)
+  }
 }
 
 const basicRoutes: ReadRoutes = Object.fromEntries(
@@ -234,7 +245,7 @@ class UnsentAnswers {
 }
 
 function refuse(reply: FastifyReply, answer: Problem): FastifyReply {
-  return reply.headers(headersOf(answer)).code(problemStatus[answer.code]).send(answer)
+  return reply.headers(headersOf(answer, reply.request.raw)).code(problemStatus[answer.code]).send(answer)
 }
 
 function problemOf(error: unknown): Problem {

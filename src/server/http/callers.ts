@@ -1,12 +1,16 @@
 /**
- * Who sent a request: by its login (`Authorization: Basic …` or `Bearer …`), or by the certificate of its connection. A login counts for one
- * request; who sends it with each is asked for no hash each time.
+ * Who sent a request: by its login (`Authorization: Basic …` or `Bearer …`), by its session (`Session …`), or by the certificate of its
+ * connection. A login counts for one request; a client that sends it with each costs no hash each time.
  */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { AuthenticationFailed, type Authenticator, type Login, TooBusy } from '../../security/authentication.ts'
+import { AuthenticationFailed, type Authenticator, TooBusy } from '../../security/authentication.ts'
+import { anonymous, userOf } from '../../security/principal.ts'
+import { scramMechanisms } from '../../security/scram.ts'
+import type { Users } from '../../security/users.ts'
 import { asUser, isStranger, type Visitor, visitorOn } from '../auth/caller.ts'
+import type { Proof, Session, Sessions } from '../auth/sessions.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
 import { type CertificateVerdict, judgeCertificate, withoutCertificate } from '../tls/client-certificate.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
@@ -24,11 +28,29 @@ export function certificateOn(socket: Socket, tls: TlsSettings | null): Certific
   return verdict
 }
 
+export interface HttpCaller extends Visitor {
+  /** `none`: the node asks for none. `required`: the client has yet to log in. */
+  readonly authentication: 'none' | 'required' | 'session' | 'certificate' | 'header'
+  readonly proof: Proof | null
+  readonly session: Session | null
+}
+
+export interface CallerParts {
+  readonly authenticator: Authenticator
+  readonly tls: TlsSettings | null
+  readonly users: () => Users
+  readonly sessions: Sessions
+}
+
 export class Callers {
+  readonly sessions: Sessions
+  readonly #users: () => Users
   readonly #authenticator: Authenticator
   readonly #tls: TlsSettings | null
 
-  constructor(authenticator: Authenticator, tls: TlsSettings | null) {
+  constructor({ authenticator, tls, users, sessions }: CallerParts) {
+    this.sessions = sessions
+    this.#users = users
     this.#authenticator = authenticator
     this.#tls = tls
   }
@@ -52,9 +74,10 @@ export class Callers {
   }
 
   /** Throws `HttpProblem` for who must log in and has not. */
-  async of(request: IncomingMessage): Promise<Visitor> {
-    const visitor = await this.visitor(request)
-    if (!isStranger(visitor, this.#authenticator)) return visitor
+  async of(request: IncomingMessage): Promise<HttpCaller> {
+    const caller = await this.identify(request)
+    if (caller.authentication !== 'required') return caller
+    if (sessionSecretOf(request) !== undefined) throw sessionEnded()
     const { refusal } = certificateOn(request.socket, this.#tls)
     const why = refusal === null ? '' : `; no certificate identifies the client: ${refusal}`
     throw loginRequired(
@@ -63,13 +86,57 @@ export class Callers {
     )
   }
 
-  /** The same of who may log in later. A login that is wrong is a problem here, too. */
-  async visitor(request: IncomingMessage): Promise<Visitor> {
+  /** The same for a client that may have yet to log in. One whose session has ended is such a client. */
+  async identify(request: IncomingMessage): Promise<HttpCaller> {
+    const secret = sessionSecretOf(request)
+    if (secret === undefined || !this.areKnown) return this.visitor(request)
+    const visitor = this.#beforeLogin(request)
+    const session = this.sessions.find(secret)
+    if (session !== null && this.#holds(session)) {
+      return { ...asUser(visitor, session.login), authentication: 'session', proof: session, session }
+    }
+    if (session !== null) this.sessions.end(session.id)
+    // It does not become the user of its certificate without noticing.
+    return { ...visitor, authentication: 'required', proof: null, session: null }
+  }
+
+  /** For a long response: throws `HttpProblem` if the client would not be accepted any more. */
+  confirm(caller: HttpCaller): void {
+    const { proof, session } = caller
+    const isValid = proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(proof)
+    if (!isValid || (session !== null && this.sessions.use(session.id) === null)) throw sessionEnded()
+  }
+
+  /** How a client can log in from where this one is. */
+  methodsFor({ place }: Visitor): ('password' | 'token')[] {
+    const takesTokens = this.#authenticator.mechanisms?.includes('OAUTHBEARER') === true
+    const takesPasswords = place.isPrivate && this.#users().size > 0
+    return [...(takesPasswords ? (['password'] as const) : []), ...(takesTokens ? (['token'] as const) : [])]
+  }
+
+  /** Whether the token is still valid, or the user still has the password. */
+  #holds({ login, credentials }: Proof): boolean {
+    if (!this.#authenticator.isStillValid(login)) return false
+    if (credentials === null) return true
+    const current = this.#users().get(userOf(login.principal) ?? '')?.credentials
+    return scramMechanisms.every(mechanism => {
+      const [then, now] = [credentials[mechanism], current?.[mechanism]]
+      return then === undefined || now === undefined ? then === now : then.storedKey.equals(now.storedKey)
+    })
+  }
+
+  /** For a WebSocket, which may log in later and cannot use a session. A login that is wrong is a problem here, too. */
+  async visitor(request: IncomingMessage): Promise<HttpCaller> {
     const visitor = this.#beforeLogin(request)
     const { authorization } = request.headers
-    if (authorization === undefined || this.#authenticator.mechanisms === null) return visitor
+    if (authorization === undefined || !this.areKnown) {
+      const authentication = visitor.principal !== anonymous ? 'certificate' : this.areKnown ? 'required' : 'none'
+      return { ...visitor, authentication, proof: null, session: null }
+    }
     try {
-      return asUser(visitor, await this.#logIn(authorization, visitor))
+      const proof = await this.#logIn(authorization, visitor)
+      const authentication = proof.login.principal === anonymous ? 'required' : 'header'
+      return { ...asUser(visitor, proof.login), authentication, proof, session: null }
     } catch (error) {
       if (error instanceof TooBusy) throw new HttpProblem('BUSY', error.message, 'try again in a moment')
       if (error instanceof AuthenticationFailed) throw loginRequired(error.message, 'check the user and the password')
@@ -86,15 +153,23 @@ export class Callers {
     return visitorOn(socket, certificateOn(socket, this.#tls).identity)
   }
 
-  #logIn(authorization: string, { place }: Visitor): Promise<Login> {
+  async #logIn(authorization: string, { place }: Visitor): Promise<Proof> {
     const [, scheme = '', value = ''] = /^(\w+) +(\S+) *$/.exec(authorization) ?? []
-    if (scheme.toLowerCase() === 'bearer') return this.#authenticator.byToken(value, place)
+    if (scheme.toLowerCase() === 'bearer') {
+      return { login: await this.#authenticator.byToken(value, place), credentials: null }
+    }
     const [, user, password] = /^([^:]+):(.+)$/s.exec(Buffer.from(value, 'base64').toString('utf8')) ?? []
     if (scheme.toLowerCase() === 'basic' && user !== undefined && password !== undefined) {
-      return this.#authenticator.byPassword(user, password, place)
+      // Taken first, so that a password which is changed during the check begins no session that outlives it.
+      const credentials = this.#users().get(user)?.credentials ?? {}
+      return { login: await this.#authenticator.byPassword(user, password, place), credentials }
     }
     throw loginRequired('the Authorization header has an unsupported scheme', 'send Basic or Bearer')
   }
 }
+
+const sessionSecretOf = ({ headers }: IncomingMessage) => /^session +(\S+) *$/i.exec(headers.authorization ?? '')?.[1]
+
+const sessionEnded = () => loginRequired('the session has ended', 'log in again')
 
 const loginRequired = (message: string, hint: string) => new HttpProblem('LOGIN_REQUIRED', message, hint)

@@ -18,7 +18,7 @@ import { visitorOn } from '../auth/caller.ts'
 import type { LoginLog } from '../logging/authentication-log.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import { Guests } from '../net/unauthenticated.ts'
-import type { HttpWrites } from '../settings/settings.ts'
+import type { ConsoleMode, HttpWrites } from '../settings/settings.ts'
 import { isCertifiedAs } from '../tls/advertised-host.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeFault, serverOptions } from '../tls/handshake.ts'
@@ -32,7 +32,7 @@ import { passOver } from './passed-over.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
 import { type Asked, takeTarget } from './target.ts'
 import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
-import { type GuardedRequest, WriteGuard } from './write-guard.ts'
+import { type GuardedRequest, type Permissions, WriteGuard, type WriteKind } from './write-guard.ts'
 
 export interface HttpOptions {
   readonly host: string
@@ -47,6 +47,8 @@ export interface HttpOptions {
   readonly loginLog: LoginLog
   /** `--http-writes`; `local` when left out. */
   readonly writePolicy?: HttpWrites | undefined
+  /** `--console`; `on` when left out. */
+  readonly consoleMode?: ConsoleMode | undefined
   /** The paths that `Writes` will serve. They are known before, so that a starting node asks their clients to retry. */
   readonly writePaths?: WritePaths
   readonly pages?: Pages
@@ -61,7 +63,7 @@ export interface WritePath {
   /** The methods that the path has. */
   readonly allow: string
   /** Null if the request's method is not one of them. */
-  readonly kind: 'queue' | 'change' | 'preview' | null
+  readonly kind: WriteKind | null
 }
 
 /** The console's files. They hold no data, so they need no login, and a node that is not ready serves them too. */
@@ -133,7 +135,7 @@ export class HttpServer {
   private constructor(options: HttpOptions) {
     this.#options = options
     this.#webSockets = new WebSockets(options.log)
-    this.#guard = new WriteGuard(options.writePolicy ?? 'local', options.hosts)
+    this.#guard = new WriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
     this.#healthPace = new Pace(bounds.health, options.clock)
     this.pace = new Pace(bounds.routes, options.clock)
   }
@@ -332,7 +334,7 @@ export class HttpServer {
     if (kind === null)
       return problem('METHOD_NOT_ALLOWED', `${request.method} is not served here`, `send one of ${allow}`)
     if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
-    return this.#guard.refusalOf(this.#guarded(request, asked))
+    return this.#guard.refusalOf(this.#guarded(request, asked), kind)
   }
 
   #guarded(request: IncomingMessage, { host }: Asked): GuardedRequest {
@@ -340,13 +342,13 @@ export class HttpServer {
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
-    const { pages } = this.#options
+    const pages = this.#options.consoleMode === 'off' ? undefined : this.#options.pages
     const refusal = this.#refusalOf(request, asked)
     if (refusal !== null) refuse(request, response, refusal)
     else if (request.method === 'OPTIONS') response.writeHead(204, { allow: methods }).end()
     else if (isHealth) this.#answerHealth(request, response)
     else if (pages?.wants(request, pathOf(request))) pages.serve(request, response, pathOf(request))
-    else this.#route(request, response)
+    else this.#route(request, response, () => this.#guard.permissionsOf(this.#guarded(request, asked)))
   }
 
   /** Answered without anything that could fail or would have to be loaded. */
@@ -442,14 +444,14 @@ export class HttpServer {
     return problem('NOT_READY', why === '' ? 'the node is starting' : why, 'poll /readyz until the node is ready')
   }
 
-  #route(request: IncomingMessage, response: ServerResponse): void {
+  #route(request: IncomingMessage, response: ServerResponse, permissions: () => Permissions): void {
     if (!this.#options.health.isReady || this.#build === null) {
       refuse(request, response, this.#notReady(request))
       return
     }
     this.#app ??= this.#build()
     this.#app.then(
-      app => app(request, response),
+      app => app(request, response, permissions),
       error => {
         this.#app = null
         this.#notLoaded(request, response, error)

@@ -1,5 +1,5 @@
 /**
- * The checks that every HTTP request passes before it may change something. The server has checked its Host header before, and the
+ * The checks that every HTTP request passes before it may change something or read records. The server has checked its Host header before, and the
  * route checks its user and ACLs afterwards.
  *
  * A browser sends a user's stored credentials, and reaches loopback, for any page. So a request must come from a page of this same
@@ -8,8 +8,8 @@
 import type { IncomingMessage } from 'node:http'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 import { bodyBytesMax } from '../../wire/json-bytes.ts'
-import type { HttpWrites } from '../settings/settings.ts'
-import { hasBody } from './answer.ts'
+import type { ConsoleMode, HttpWrites } from '../settings/settings.ts'
+import { hasBody, isFromConsole } from './answer.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
 import { type Problem, problem } from './problem.ts'
 
@@ -21,21 +21,53 @@ export interface GuardedRequest {
   readonly isAuthenticated: boolean
 }
 
+/** `queue`: produce and work on queues. `change`: what the console has added. `preview`: changes nothing in the cluster. */
+export type WriteKind = 'queue' | 'change' | 'preview'
+
+/** Why a client may not change anything, and may not read records. */
+export interface Permissions {
+  readonly changes: Problem | null
+  readonly records: Problem | null
+}
+
+/** Browsers send an Origin header with every request that may change something. */
+export const isFromPage = (request: IncomingMessage): boolean =>
+  isFromConsole(request) || request.headers.origin !== undefined
+
 const proxyHeaders = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
 
 export class WriteGuard {
   readonly #policy: HttpWrites
   readonly #hosts: AllowedHosts
+  readonly #isConsoleReadOnly: boolean
 
-  constructor(policy: HttpWrites, hosts: AllowedHosts) {
+  constructor(policy: HttpWrites, hosts: AllowedHosts, mode: ConsoleMode = 'on') {
     this.#policy = policy
     this.#hosts = hosts
+    this.#isConsoleReadOnly = mode === 'read-only'
   }
 
   /** Null for a request whose body may be read. */
-  refusalOf(guarded: GuardedRequest): Problem | null {
+  refusalOf(guarded: GuardedRequest, kind: WriteKind = 'queue'): Problem | null {
+    const { request } = guarded
     if (!this.#isOwnPage(guarded)) return foreignPage
-    return this.#clientRefusal(guarded) ?? bodyRefusal(guarded.request)
+    if (kind === 'preview') return bodyRefusal(request)
+    if (this.#isConsoleReadOnly && (kind === 'change' || isFromPage(request))) return readOnly
+    return this.#clientRefusal(guarded) ?? bodyRefusal(request)
+  }
+
+  /**
+   * Without authentication, records are for the clients that may also write: an operator may have published the port for its metrics
+   * alone. A foreign page could not read a response, but it could start searches and learn from the time that they take.
+   */
+  permissionsOf(guarded: GuardedRequest): Permissions {
+    if (!this.#isOwnPage(guarded)) return { changes: foreignPage, records: foreignReader }
+    const refusal = this.#clientRefusal(guarded)
+    const mayRead = refusal === null || guarded.isAuthenticated
+    return {
+      changes: this.#isConsoleReadOnly ? readOnly : refusal,
+      records: mayRead ? null : this.#policy === 'off' ? recordsOff : recordsNotLocal,
+    }
   }
 
   /**
@@ -108,7 +140,19 @@ const disabled = problem('WRITES_DISABLED', 'this HTTP port is read-only', 'the 
 const notLocal = problem(
   'WRITES_DISABLED',
   'without authentication, only direct connections to localhost may change something',
-  'create a user, require client certificates, or start the node with --http-writes any',
+  'create a user, require client certificates, or start the node with --http-writes any (in a container, TIDELOG_HTTP_WRITES=any)',
+)
+const readOnly = problem('WRITES_DISABLED', 'the console is read-only', 'the node runs with --console read-only')
+const foreignReader = { ...foreignPage, message: 'a web page from another origin may not read records here' }
+const recordsNotLocal = problem(
+  'RECORDS_DISABLED',
+  'without authentication, only direct connections to localhost may read records',
+  notLocal.hint,
+)
+const recordsOff = problem(
+  'RECORDS_DISABLED',
+  'with --http-writes off, only authenticated clients may read records',
+  'create a user, or use --console read-only instead',
 )
 const notJson = problem('NOT_JSON', 'the body must be JSON in UTF-8', 'send Content-Type: application/json')
 const compressed = problem('NOT_JSON', 'the body must not be compressed', 'send it without Content-Encoding')

@@ -62,6 +62,8 @@ export interface Settings {
   readonly httpNames: readonly string[]
   /** Left out for `local`. */
   readonly httpWrites?: HttpWrites
+  /** Left out for `on`. */
+  readonly console?: ConsoleMode
   /** Made at the start where he is not there yet, as a super user. */
   readonly firstUser: FirstUser | null
   /** Made or updated at the start; left out if `sasl.jaas.config` lists none. */
@@ -87,6 +89,9 @@ export type ClusterName = string
 
 const httpWrites = ['local', 'any', 'off'] as const
 export type HttpWrites = (typeof httpWrites)[number]
+
+export const consoleModes = ['on', 'read-only', 'off'] as const
+export type ConsoleMode = (typeof consoleModes)[number]
 
 export interface GivenNodeId {
   readonly nodeId: NodeId
@@ -175,7 +180,13 @@ export const optionTable = [
     name: 'http-writes',
     value: 'WHO',
     default: 'local',
-    help: 'who may produce and use queues over HTTP: local (authenticated clients; without authentication, localhost only), any or off',
+    help: 'who may change something over HTTP, and who may read records there without authentication: local (authenticated clients; without authentication, localhost only), any or off',
+  },
+  {
+    name: 'console',
+    value: 'MODE',
+    default: 'on',
+    help: 'the web console and the routes that it adds to the HTTP API: on, read-only or off',
   },
   {
     name: 'shards',
@@ -471,6 +482,7 @@ function interpret(
     httpPort: read('http-port', parseDoorPort),
     httpNames: read('http-names', parseNames) ?? [],
     ...(find('http-writes') && { httpWrites: read('http-writes', oneOf(httpWrites)) }),
+    ...(find('console') && { console: read('console', oneOf(consoleModes)) }),
     firstUser: readFirstUser(find('first-user'), find('first-user-file'), readFile, errors),
     insecureListen,
     acceptDataLoss: read('accept-data-loss', parseSwitch),

@@ -53,7 +53,7 @@ export function openApiDocument(subjects: Readonly<Record<string, Operations>>):
 
 function operationObject(tag: string, path: string, operation: Operation): object {
   const { id, summary, description, query = {}, requiredQuery = [], body, status = 200, response } = operation
-  const { content, refusalFields } = operation
+  const { content, otherResponses = {}, refusalFields } = operation
   const parameters = [
     ...[...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, in: 'path', required: true, schema: string() })),
     ...Object.entries(query).map(([name, { description, ...schema }]) => ({
@@ -77,6 +77,12 @@ function operationObject(tag: string, path: string, operation: Operation): objec
         description: 'Success.',
         content: contentOf({ ...(response && { 'application/json': response }), ...content }),
       },
+      ...Object.fromEntries(
+        Object.entries(otherResponses).map(([other, schema]) => [
+          other,
+          { description: 'The check has failed.', content: contentOf({ 'application/json': schema }) },
+        ]),
+      ),
       default: {
         description: 'The request was refused, or failed.',
         content: contentOf({ 'application/json': refusal }),

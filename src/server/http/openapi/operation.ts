@@ -18,6 +18,8 @@ export interface Operation {
   readonly response?: Schema
   /** Successes that are not one JSON value, by media type. For `application/x-ndjson` the schema is that of a line. */
   readonly content?: Readonly<Record<string, Schema>>
+  /** The JSON of a health check that fails, by status. */
+  readonly otherResponses?: Readonly<Record<number, Schema>>
   /** Fields that a refusal may have besides `code`, `message` and `hint`. */
   readonly refusalFields?: Readonly<Record<string, Schema>>
 }

@@ -3,11 +3,10 @@
  * the type of the response: `const topic: Schema<TopicRow> = object({ … })` fails if a field is missing or has another type.
  */
 
-declare const described: unique symbol
+/** No schema has the field `~type`: it exists only for the compiler. */
+export type Schema<T = unknown> = { readonly '~type'?: T } & Readonly<Record<string, unknown>>
 
-export type Schema<T = unknown> = { readonly [described]?: T } & Readonly<Record<string, unknown>>
-
-export type TypeOf<S> = S extends { readonly [described]?: infer T } ? T : never
+export type TypeOf<S> = S extends { readonly '~type'?: infer T } ? T : never
 
 type Fields = Readonly<Record<string, Schema>>
 

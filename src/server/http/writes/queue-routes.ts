@@ -8,6 +8,7 @@ import { problemOf, type Reply, refusedReply, type WriteCall, type WriteRoutes }
 export const queueRoutes: WriteRoutes = {
   'POST /api/v1/topics/:name/records': {
     action: 'produce',
+    isRoutine: true,
     quotas: ['request_percentage', 'producer_byte_rate'],
     run: produce,
   },
@@ -31,8 +32,9 @@ async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<R
   const records = listIn(objectIn(body, 'the body', ['records']).records, 'records', recordsMax).map(recordIn)
   gateway.charge('producer_byte_rate', bodyBytes)
   const { places, refusal } = await gateway.addRecords(name, records)
-  if (refusal === null) return ok({ records: places })
-  return refusedReply(refusal, places.length === 0 ? {} : { records: places })
+  if (refusal === null) return { ...ok({ records: places }), logged: { records: places.length } }
+  if (places.length === 0) return refusedReply(refusal)
+  return { ...refusedReply(refusal, { records: places }), logged: { records: places.filter(Boolean).length } }
 }
 
 function recordIn(given: unknown, index: number): AddedRecord {

@@ -1,6 +1,8 @@
 /** A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body, which has passed the guard and is authenticated. */
 import type { Door, Refused, SharedQuota } from '../../../broker/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
+import type { Sessions } from '../../auth/sessions.ts'
+import type { HttpCaller } from '../callers.ts'
 import { type Problem, type ProblemCode, problem, problemStatus } from '../problem.ts'
 import type { PathParams } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
@@ -11,6 +13,10 @@ export type WriteRoutes = Readonly<Record<string, WriteRoute>>
 export interface WriteRoute {
   /** What the log calls it, as in `delete topic`. Null for a route that is not logged: a preview, or the daily work on a queue. */
   readonly action: string | null
+  /** Programs use it all day, so it is logged only for web pages. */
+  readonly isRoutine?: true
+  /** It changes nothing in the cluster, so a read-only node serves it too. */
+  readonly isAboutSession?: true
   /** The quotas that the client waits for before the route runs. */
   readonly quotas: readonly SharedQuota[]
   /** May throw `HttpProblem`. */
@@ -23,6 +29,8 @@ export interface WriteCall {
   /** The topic or group in the path. */
   readonly name: string
   readonly params: PathParams
+  readonly caller: HttpCaller
+  readonly sessions: Sessions
   /** The node as the client may see it. */
   readonly seen: () => Seen
   readonly body: unknown

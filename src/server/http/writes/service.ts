@@ -2,7 +2,7 @@
  * Serves the routes that change something. These are clients like those of the Kafka port: they share its limits for connections and
  * memory, and only their quotas slow them.
  *
- *     guard (server.ts) → authenticate → count the connection → wait for quotas → read the body → run the route → respond
+ *     guard (server.ts) → authenticate → count the connection → wait for quotas → read the body → run the route → log → respond
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -15,11 +15,12 @@ import type { SharedLimits } from '../../net/listener.ts'
 import type { Waits } from '../../net/waits.ts'
 import { answer, refuse } from '../answer.ts'
 import type { Callers } from '../callers.ts'
-import { HttpProblem, problem } from '../problem.ts'
+import { HttpProblem, problem, problemStatus } from '../problem.ts'
 import type { PathParams } from '../read-route.ts'
 import type { Writes } from '../server.ts'
 import { type Subject, seenBy } from '../subject.ts'
 import { Body } from './body.ts'
+import type { ChangeLog } from './change-log.ts'
 import type { Reply, WriteRoute } from './route.ts'
 import type { FoundRoute, WriteTable } from './table.ts'
 
@@ -31,6 +32,7 @@ export interface WriteServiceParts {
   /** Runs work when the broker is not being replaced. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
   readonly callers: Callers
+  readonly changes: ChangeLog
   readonly limits: SharedLimits
   /** From now on the HTTP port's own limit of connections does not apply to this one. */
   readonly onAdmitted: (socket: Socket) => void
@@ -76,7 +78,7 @@ export class WriteService implements Writes {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): Promise<void> {
-    const { callers, limits, pass, subject } = this.#parts
+    const { callers, limits, pass, subject, changes } = this.#parts
     const { route } = found
     const caller = await callers.of(request)
     const params = decoded(found.params)
@@ -87,8 +89,11 @@ export class WriteService implements Writes {
     if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
     const body = new Body(request, limits.requests)
     const ends: (() => void)[] = []
+    const change = { request, caller, route, params }
     try {
       if (!(await body.read())) return
+      // The body may have taken seconds to arrive.
+      callers.confirm(caller)
       const reply = await pass(() => {
         const gateway = this.#gateways.of(subject.broker(), caller)
         return gateway.timed(() =>
@@ -96,6 +101,8 @@ export class WriteService implements Writes {
             gateway,
             name: params.name,
             params,
+            caller,
+            sessions: callers.sessions,
             seen: () => seenBy(subject, caller),
             body: body.parse(),
             bodyBytes: body.bytes,
@@ -108,7 +115,11 @@ export class WriteService implements Writes {
           }),
         )
       })
+      changes.note(change, reply)
       this.#respond(request, response, reply)
+    } catch (error) {
+      changes.note(change, { status: problemStatus[error instanceof HttpProblem ? error.problem.code : 'FAILED'] })
+      throw error
     } finally {
       body.release()
       for (const end of ends) end()

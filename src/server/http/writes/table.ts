@@ -67,7 +67,10 @@ export class WriteTable implements WritePaths {
     if (here.length === 0 || (isRead && isReading(method))) return null
     const allow = [...(isRead ? ['GET', 'HEAD'] : []), ...here.map(entry => entry.method), 'OPTIONS'].join(', ')
     const route = here.find(entry => entry.method === method)?.route
-    return { allow, kind: route === undefined ? null : route.action === null ? 'preview' : 'change' }
+    return {
+      allow,
+      kind: route === undefined ? null : route.action === null || route.isAboutSession ? 'preview' : 'change',
+    }
   }
 }
 

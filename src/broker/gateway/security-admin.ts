@@ -1,0 +1,170 @@
+/** Users and ACLs for clients that do not use Kafka's protocol. Changes go through Kafka's handlers, with their checks. */
+import { mechanismNumbers } from '../../cluster/security-state.ts'
+import type { Random } from '../../io/random.ts'
+import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
+import { AclIndex, type Question } from '../../security/acl-index.ts'
+import { principalOf } from '../../security/principal.ts'
+import { iterationsOfNew, type ScramMechanism, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type {
+  AlterUserScramCredentialsRequest,
+  AlterUserScramCredentialsResponse,
+} from '../../wire/messages/alter-user-scram-credentials.ts'
+import type { CreateAclsResponse } from '../../wire/messages/create-acls.ts'
+import type { DeleteAclsResponse } from '../../wire/messages/delete-acls.ts'
+import type { Decision } from '../access/acl-authorizer.ts'
+import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
+import { createAcls, deleteAcls, whyNoAcl } from '../handlers/acls.ts'
+import { alterUserScramCredentials } from '../handlers/scram-credentials.ts'
+import type { RequestContext } from '../request/context.ts'
+import type { Done, Door, Refused } from './gateway.ts'
+
+export interface ListedUser {
+  readonly name: string
+  readonly isSuper: boolean
+  readonly mechanisms: readonly ScramMechanism[]
+}
+
+export interface AclChange {
+  readonly additions: readonly Acl[]
+  readonly removals: readonly Acl[]
+}
+
+/** Runs `work` on current metadata, if the client has the permission on the cluster. */
+function asAdmin<T>(gateway: Door, rule: AccessRule, work: (context: RequestContext) => Done<T> | Promise<Done<T>>) {
+  return gateway.withContext<Done<T>>('users and ACLs', async context => {
+    const refusal = gateway.refusal(rule, clusterResource)
+    if (refusal !== null) return refusal
+    await context.parts.storage.catchUp()
+    return work(context)
+  })
+}
+
+/** In order of name. */
+export function listUsers(gateway: Door): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
+  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ parts: { storage, acls } }) => {
+    const users = [...storage.security.state.users].map(([name, { credentials }]) => ({
+      name,
+      isSuper: acls.isSuper(principalOf(name)),
+      mechanisms: scramMechanisms.filter(mechanism => mechanism in credentials),
+    }))
+    return { error: 'NONE', users: users.sort((a, b) => (a.name < b.name ? -1 : 1)) }
+  })
+}
+
+/** Creates a user if `isNew`, and otherwise changes the password of one that exists. */
+export function setPassword(
+  gateway: Door,
+  { name, password, isNew }: { readonly name: string; readonly password: string; readonly isNew: boolean },
+  random: Random,
+): Promise<Done> {
+  return asAdmin(gateway, accessRules.alterUserScramCredentials, async context => {
+    const upsertions = []
+    // One at a time: hashing takes a thread that syncs need, too.
+    for (const mechanism of scramMechanisms) {
+      const how = { salt: random.bytes(saltBytes), iterations: iterationsOfNew }
+      const saltedPassword = await saltPassword(mechanism, password, how)
+      upsertions.push({ name, mechanism: mechanismNumbers[mechanism], ...how, saltedPassword })
+    }
+    const exists = context.parts.storage.security.state.users.has(name)
+    if (isNew && exists) return { error: 'DUPLICATE_RESOURCE', message: `The user ${name} already exists.` }
+    return isNew || exists ? alterUser({ deletions: [], upsertions }, context) : unknownUser(name)
+  })
+}
+
+export function deleteUser(gateway: Door, name: string): Promise<Done> {
+  return asAdmin(gateway, accessRules.alterUserScramCredentials, context => {
+    const user = context.parts.storage.security.state.users.get(name)
+    if (user === undefined) return unknownUser(name)
+    const mechanisms = scramMechanisms.filter(mechanism => mechanism in user.credentials)
+    const deletions = mechanisms.map(mechanism => ({ name, mechanism: mechanismNumbers[mechanism] }))
+    return alterUser({ deletions, upsertions: [] }, context)
+  })
+}
+
+async function alterUser(request: AlterUserScramCredentialsRequest, context: RequestContext): Promise<Done> {
+  const { results } = (await alterUserScramCredentials.handle(request, context)) as AlterUserScramCredentialsResponse
+  return firstRefusal(results) ?? { error: 'NONE' }
+}
+
+const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', message: `There is no user ${name}.` })
+
+/** In the order in which they were created. */
+export function listAcls(
+  gateway: Door,
+): Promise<Done<{ readonly acls: readonly Acl[]; readonly isOn: boolean; readonly isOpenWithoutAcls: boolean }>> {
+  return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls, configs } }) => ({
+    error: 'NONE',
+    acls: [...storage.security.state.acls.all()],
+    isOn: acls.isOn,
+    isOpenWithoutAcls: configs.settings.access.isOpenWithoutRules,
+  }))
+}
+
+/** All or none. */
+export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
+  return asAdmin(gateway, accessRules.createAcls, async context => {
+    const invalid = acls.map(whyNoAcl).find(why => why !== null)
+    if (invalid !== undefined) return { error: 'INVALID_REQUEST', message: invalid }
+    const creations = acls.map(({ patternType, permission, ...rest }) => ({
+      ...rest,
+      resourcePatternType: patternType,
+      permissionType: permission,
+    }))
+    const { results } = (await createAcls.handle({ creations }, context)) as CreateAclsResponse
+    return firstRefusal(results) ?? { error: 'NONE' }
+  })
+}
+
+/** Counts those that existed. */
+export function removeAcls(gateway: Door, acls: readonly Acl[]): Promise<Done<{ readonly count: number }>> {
+  return asAdmin(gateway, accessRules.deleteAcls, async context => {
+    const filters = acls.map(acl => ({
+      resourceTypeFilter: acl.resourceType,
+      resourceNameFilter: acl.resourceName,
+      patternTypeFilter: acl.patternType,
+      principalFilter: acl.principal,
+      hostFilter: acl.host,
+      operation: acl.operation,
+      permissionType: acl.permission,
+    }))
+    const { filterResults } = (await deleteAcls.handle({ filters }, context)) as DeleteAclsResponse
+    const matched = filterResults.flatMap(({ matchingAcls }) => matchingAcls)
+    return firstRefusal([...filterResults, ...matched]) ?? { error: 'NONE', count: matched.length }
+  })
+}
+
+export function explainAccess(gateway: Door, question: Question): Promise<Done<{ readonly decision: Decision }>> {
+  return asAdmin(gateway, accessRules.describeAcls, ({ parts }) => ({
+    error: 'NONE',
+    decision: parts.acls.explain(question),
+  }))
+}
+
+/** The operations on the cluster that `client` has now, and would not have after the change. */
+export function lostByChange(
+  gateway: Door,
+  client: Pick<Question, 'principal' | 'alias' | 'host'>,
+  { additions, removals }: AclChange,
+): Promise<Done<{ readonly lost: readonly ('DESCRIBE' | 'ALTER')[] }>> {
+  return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls } }) => {
+    const after = new AclIndex()
+    for (const acl of storage.security.state.acls.all()) if (acl.resourceType === resourceTypes.CLUSTER) after.add(acl)
+    for (const acl of removals) after.remove(acl)
+    for (const acl of additions) after.add(acl)
+    const lost = (['DESCRIBE', 'ALTER'] as const).filter(name => {
+      const resource = { resourceType: resourceTypes.CLUSTER, resourceName: clusterResource }
+      const question = { ...client, ...resource, operation: operations[name] }
+      return acls.explain(question).isAllowed && !acls.explain(question, after).isAllowed
+    })
+    return { error: 'NONE', lost }
+  })
+}
+
+function firstRefusal(results: readonly { errorCode: number; errorMessage: string | null }[]): Refused | null {
+  for (const { errorCode, errorMessage } of results) {
+    const error = kafkaErrorName(errorCode)
+    if (error !== 'NONE') return { error, message: errorMessage ?? error }
+  }
+  return null
+}

@@ -1,0 +1,88 @@
+/**
+ * The sessions of the console's users on this node. They are in memory only, so a restart ends them. A session is known by the hash of
+ * its secret, and is checked when it is used: there is no timer.
+ */
+import { hash } from 'node:crypto'
+import type { Clock } from '../../io/clock.ts'
+import type { Random } from '../../io/random.ts'
+import type { Login } from '../../security/authentication.ts'
+import type { UserCredentials } from '../../security/users.ts'
+
+export const sessionBounds = {
+  lifeMsMax: 12 * 3_600_000,
+  unusedMsMax: 3_600_000,
+  /** One user who logs in again and again ends only sessions of their own. */
+  perUserMax: 20,
+  sessionsMax: 10_000,
+}
+
+/** What a client has proved. */
+export interface Proof {
+  readonly login: Login
+  /** The user's credentials from before the password was checked. Null for a token. */
+  readonly credentials: UserCredentials | null
+}
+
+export interface Session extends Proof {
+  readonly id: string
+  readonly expiresAtMs: number
+}
+
+export interface SessionParts {
+  readonly clock: Clock
+  readonly random: Random
+  /** `connections.max.reauth.ms`; 0 for no limit. */
+  readonly reauthMs: number
+}
+
+export class Sessions {
+  readonly #parts: SessionParts
+  /** By ID, the least recently used first. */
+  readonly #open = new Map<string, { readonly session: Session; readonly usedAtMs: number }>()
+
+  constructor(parts: SessionParts) {
+    this.#parts = parts
+  }
+
+  /** The secret is for the client, and is not kept. */
+  begin({ login, credentials }: Proof): { readonly secret: string; readonly session: Session } {
+    const { clock, random, reauthMs } = this.#parts
+    const nowMs = clock.nowMs()
+    const lifeMs = reauthMs > 0 ? Math.min(reauthMs, sessionBounds.lifeMsMax) : sessionBounds.lifeMsMax
+    const expiresAtMs = Math.min(nowMs + lifeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    const secret = random.bytes(32).toString('base64url')
+    const session = { id: idOf(secret), login, credentials, expiresAtMs }
+    this.#makeRoom(login.principal)
+    this.#open.set(session.id, { session, usedAtMs: nowMs })
+    return { secret, session }
+  }
+
+  find(secret: string): Session | null {
+    return this.use(idOf(secret))
+  }
+
+  /** Null if the session has ended. */
+  use(id: string): Session | null {
+    const found = this.#open.get(id)
+    if (found === undefined) return null
+    const { session, usedAtMs } = found
+    const nowMs = this.#parts.clock.nowMs()
+    this.#open.delete(id)
+    if (nowMs >= Math.min(session.expiresAtMs, usedAtMs + sessionBounds.unusedMsMax)) return null
+    this.#open.set(id, { session, usedAtMs: nowMs })
+    return session
+  }
+
+  end(id: string): void {
+    this.#open.delete(id)
+  }
+
+  #makeRoom(principal: string): void {
+    const all = [...this.#open.values()].map(({ session }) => session)
+    const own = all.filter(({ login }) => login.principal === principal)
+    if (own.length >= sessionBounds.perUserMax) this.end((own[0] as Session).id)
+    else if (all.length >= sessionBounds.sessionsMax) this.end((all[0] as Session).id)
+  }
+}
+
+const idOf = (secret: string) => hash('sha256', secret, 'base64')

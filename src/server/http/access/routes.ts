@@ -1,0 +1,171 @@
+/** The routes of users and ACLs, and those of sessions. */
+import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
+import type { Done, Refused } from '../../../broker/gateway/gateway.ts'
+import * as admin from '../../../broker/gateway/security-admin.ts'
+import { nodeRandom } from '../../../platform/random.ts'
+import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
+import { anonymous, everyone, principalOf } from '../../../security/principal.ts'
+import { pageAsked, pageByName, pageByNumber } from '../paging.ts'
+import { HttpProblem, type Problem, problem } from '../problem.ts'
+import type { ReadCall, ReadRoutes } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
+import { problemOf, type Reply, type WriteCall, type WriteRoutes } from '../writes/route.ts'
+import { aclIn, aclRow, addressIn, newAclIn, numberNamed, principalIn } from './acl-json.ts'
+import * as session from './session-routes.ts'
+import type { AclDecision, AclList, AclPreview, UserList } from './types.ts'
+
+const quotas = ['request_percentage'] as const
+const aclsMax = 100
+const nameCharsMax = 1_000
+const passwordCharsMax = 1_000
+
+export const reads: ReadRoutes = {
+  ...session.reads,
+  '/api/v1/users': { rule: accessRules.describeUserScramCredentials, run: listUsers },
+  '/api/v1/acls': { rule: accessRules.describeAcls, run: listAcls },
+  '/api/v1/acls/decision': { rule: accessRules.describeAcls, run: decide },
+}
+
+export const writes: WriteRoutes = {
+  ...session.writes,
+  'POST /api/v1/users': { action: 'create user', quotas, run: createUser },
+  'PUT /api/v1/users/:name/password': { action: 'change password', quotas, run: changePassword },
+  'DELETE /api/v1/users/:name': { action: 'delete user', quotas, run: deleteUser },
+  'POST /api/v1/acls': { action: 'create ACLs', quotas, run: createAcls },
+  'POST /api/v1/acls/delete': { action: 'delete ACLs', quotas, run: deleteAcls },
+  'POST /api/v1/acls/preview': { action: null, quotas, run: previewAcls },
+}
+
+async function listUsers({ gateway }: Seen, { query }: ReadCall): Promise<UserList> {
+  const { q, ...page } = query
+  const [text, ask] = [filterIn(q), pageAsked(page)]
+  const users = orThrow(await admin.listUsers(gateway())).users.filter(({ name }) => name.toLowerCase().includes(text))
+  const { items, next } = pageByName(users, ({ name }) => name, ask)
+  return { users: items.map(({ name, isSuper, mechanisms }) => ({ name, superUser: isSuper, mechanisms })), next }
+}
+
+async function createUser(call: WriteCall): Promise<Reply> {
+  const given = objectIn(call.body, 'the body', ['name', 'password'])
+  const name = newNameIn(given.name)
+  const password = passwordIn(call, given.password)
+  orThrow(await admin.setPassword(call.gateway, { name, password, isNew: true }, nodeRandom))
+  return { status: 200, body: {}, logged: { name } }
+}
+
+async function changePassword(call: WriteCall): Promise<Reply> {
+  const password = passwordIn(call, objectIn(call.body, 'the body', ['password']).password)
+  orThrow(await admin.setPassword(call.gateway, { name: call.name, password, isNew: false }, nodeRandom))
+  return { status: 200, body: {} }
+}
+
+async function deleteUser({ gateway, name, body }: WriteCall): Promise<Reply> {
+  objectIn(body, 'the body', [])
+  orThrow(await admin.deleteUser(gateway, name))
+  return { status: 200, body: {} }
+}
+
+/** Refuses the names that could not log in here. As the first user, such a name would lock its creator out. */
+function newNameIn(value: unknown): string {
+  const name = textIn(value, 'name')
+  if (name === '' || name.length > nameCharsMax) throw wrongField('name', `must have 1 to ${nameCharsMax} characters`)
+  if (name.includes(':')) throw wrongField('name', 'must not contain a colon; the user of User:alice is alice')
+  if (name !== name.trim() || /\p{Cc}/u.test(name)) {
+    throw wrongField('name', 'must not contain control characters, or begin or end with a space')
+  }
+  const isReserved = name === '.' || name === '..' || [anonymous, everyone].includes(principalOf(name))
+  if (isReserved) throw wrongField('name', `must not be '${name}', which has another meaning`)
+  return name
+}
+
+function passwordIn({ caller }: WriteCall, value: unknown): string {
+  if (!caller.place.isPrivate) {
+    const hint = "use 'tidelog user', which does not send the password, or give the node a certificate"
+    throw new HttpProblem('NOT_ALLOWED', 'passwords are accepted only over TLS or from the same machine', hint)
+  }
+  const password = textIn(value, 'password')
+  if (password !== '' && password.length <= passwordCharsMax) return password
+  throw wrongField('password', `must have 1 to ${passwordCharsMax} characters`)
+}
+
+async function listAcls({ gateway }: Seen, { query }: ReadCall): Promise<AclList> {
+  const { q, ...page } = query
+  const [text, ask] = [filterIn(q), pageAsked(page)]
+  const { acls, isOn, isOpenWithoutAcls } = orThrow(await admin.listAcls(gateway()))
+  const has = (name: string) => name.toLowerCase().includes(text)
+  const found = text === '' ? acls : acls.filter(acl => has(acl.principal) || has(acl.resourceName))
+  const { items, next } = pageByNumber(found, ask)
+  return { enforced: isOn, openWithoutAcls: isOpenWithoutAcls, acls: items.map(aclRow), total: found.length, next }
+}
+
+const filterIn = (value: unknown) => textIn(value ?? '', 'q').toLowerCase()
+
+async function createAcls({ gateway, body }: WriteCall): Promise<Reply> {
+  const acls = aclsIn(objectIn(body, 'the body', ['acls']).acls, 'acls', newAclIn)
+  orThrow(await admin.addAcls(gateway, acls))
+  return { status: 200, body: {}, logged: { acls: acls.map(aclLine) } }
+}
+
+async function deleteAcls({ gateway, body }: WriteCall): Promise<Reply> {
+  const acls = aclsIn(objectIn(body, 'the body', ['acls']).acls, 'acls', aclIn)
+  const { count } = orThrow(await admin.removeAcls(gateway, acls))
+  return { status: 200, body: { deleted: count }, logged: { acls: acls.map(aclLine), deleted: count } }
+}
+
+async function previewAcls({ gateway, caller, body }: WriteCall): Promise<Reply> {
+  const given = objectIn(body, 'the body', ['create', 'delete'])
+  const additions = given.create === undefined ? [] : aclsIn(given.create, 'create', newAclIn)
+  const removals = given.delete === undefined ? [] : aclsIn(given.delete, 'delete', aclIn)
+  const client = { principal: caller.principal, alias: caller.alias, host: caller.place.address }
+  const { lost } = orThrow(await admin.lostByChange(gateway, client, { additions, removals }))
+  return {
+    status: 200,
+    body: { lost: lost.map(name => (name === 'ALTER' ? 'alter' : 'describe')) } satisfies AclPreview,
+  }
+}
+
+function aclsIn(value: unknown, field: string, read: typeof aclIn): Acl[] {
+  return listIn(value, field, aclsMax).map((acl, index) => read(acl, `${field}[${index}]`))
+}
+
+function aclLine(acl: Acl): string {
+  const { permission, principal, operation, patternType, resourceType, resourceName, host } = aclRow(acl)
+  return `${permission} ${principal} ${operation} on ${patternType} ${resourceType} ${resourceName} from ${host}`
+}
+
+const { ALL: _, ...singleOperations } = operations
+
+async function decide({ gateway }: Seen, { query }: ReadCall): Promise<AclDecision> {
+  const given = objectIn(query, 'the query', ['principal', 'operation', 'resourceType', 'resourceName', 'host'])
+  const resourceType = numberNamed(resourceTypes, given.resourceType, 'resourceType')
+  const question = {
+    principal: principalIn(given.principal, 'principal'),
+    operation: numberNamed(singleOperations, given.operation, 'operation'),
+    resourceType,
+    resourceName: resourceType === resourceTypes.CLUSTER ? clusterResource : textIn(given.resourceName, 'resourceName'),
+    // Only the ACLs for all addresses match this one.
+    host: given.host === undefined ? '*' : addressIn(given.host, 'host'),
+  }
+  const { isAllowed, by } = orThrow(await admin.explainAccess(gateway(), question)).decision
+  if (typeof by === 'string') return { allowed: isAllowed, reason: by, acl: null }
+  return { allowed: isAllowed, reason: 'acl', acl: aclRow(by) }
+}
+
+function orThrow<T>(done: Done<T>): T {
+  if (done.error === 'NONE') return done
+  const { code, message, hint } = problemFor(done)
+  throw new HttpProblem(code, message, hint)
+}
+
+function problemFor(refused: Refused): Problem {
+  const { error, message } = refused
+  if (error === 'DUPLICATE_RESOURCE') return problem('CONFLICT', message, 'choose another name, or change the password')
+  if (error === 'RESOURCE_NOT_FOUND') return problem('UNKNOWN_USER', message, '/api/v1/users lists the users')
+  if (error === 'SECURITY_DISABLED') {
+    return problem('CONFLICT', 'ACLs are not enforced yet', 'create a user first, or set authorizer.class.name')
+  }
+  const usual = problemOf(refused)
+  return usual.code === 'BAD_REQUEST' || usual.code === 'NOT_ALLOWED'
+    ? { ...usual, hint: 'see docs/security.md' }
+    : usual
+}

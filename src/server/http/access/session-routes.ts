@@ -1,0 +1,60 @@
+/** Logging in and out of the console. The credentials come in the Authorization header, and are checked like those of any request. */
+import { userOf } from '../../../security/principal.ts'
+import { HttpProblem, type Problem } from '../problem.ts'
+import type { ReadCall, ReadRoutes } from '../read-route.ts'
+import { objectIn } from '../writes/fields.ts'
+import type { Reply, WriteCall, WriteRoutes } from '../writes/route.ts'
+import type { NewSession, Permission, SessionInfo } from './types.ts'
+
+export const reads: ReadRoutes = {
+  '/api/v1/session': {
+    rule: { open: 'it tells the client about itself' },
+    isPublic: true,
+    run: async (_, call) => describeSession(call),
+  },
+}
+
+export const writes: WriteRoutes = {
+  'POST /api/v1/session': { action: 'log in', isAboutSession: true, quotas: ['request_percentage'], run: logIn },
+  'DELETE /api/v1/session': { action: 'log out', isAboutSession: true, quotas: [], run: logOut },
+}
+
+function describeSession({ client }: ReadCall): SessionInfo {
+  const { caller, methods, changes, records } = client()
+  const { authentication, principal, session } = caller
+  const isKnown = authentication !== 'none' && authentication !== 'required'
+  return {
+    user: isKnown ? userOf(principal) : null,
+    authentication,
+    methods,
+    expiresAtMs: session?.expiresAtMs ?? null,
+    changes: permissionOf(changes),
+    records: permissionOf(records),
+  }
+}
+
+function permissionOf(refusal: Problem | null): Permission {
+  if (refusal === null) return { allowed: true, reason: null }
+  return { allowed: false, reason: `${sentence(refusal.message)} ${sentence(refusal.hint)}` }
+}
+
+const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+
+async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
+  objectIn(body, 'the body', [])
+  // A session that could begin another would never expire.
+  if (caller.authentication !== 'header' || caller.proof === null) {
+    const hint = 'send a password or a token in the Authorization header; a node without users needs no session'
+    throw new HttpProblem('BAD_REQUEST', 'the request has no credentials to begin a session with', hint)
+  }
+  const { secret, session } = sessions.begin(caller.proof)
+  return { status: 200, body: { session: secret, expiresAtMs: session.expiresAtMs } satisfies NewSession }
+}
+
+async function logOut({ caller, sessions }: WriteCall): Promise<Reply> {
+  if (caller.session === null) {
+    throw new HttpProblem('BAD_REQUEST', 'the request belongs to no session', 'send Authorization: Session …')
+  }
+  sessions.end(caller.session.id)
+  return { status: 200, body: {} }
+}

@@ -1,0 +1,55 @@
+/** The log of what HTTP clients change: one line for each request, with its user. The line has names and counts, and never a body. */
+import type { IncomingMessage } from 'node:http'
+import type { Clock } from '../../../io/clock.ts'
+import type { Caller } from '../../auth/caller.ts'
+import { type Logger, RateLimitedLog } from '../../logging/log.ts'
+import type { PathParams } from '../read-route.ts'
+import { isFromPage } from '../write-guard.ts'
+import type { Reply, WriteRoute } from './route.ts'
+
+const textCharsMax = 300
+const itemsMax = 50
+
+export interface Change {
+  readonly request: IncomingMessage
+  readonly caller: Caller
+  readonly route: WriteRoute
+  readonly params: PathParams
+}
+
+export class ChangeLog {
+  readonly #log: Logger
+  readonly #denials: RateLimitedLog
+
+  constructor(log: Logger, clock: Clock) {
+    this.#log = log
+    this.#denials = new RateLimitedLog(log, clock)
+  }
+
+  note({ request, caller, route, params }: Change, { status, logged }: Pick<Reply, 'status' | 'logged'>): void {
+    const { action, isRoutine } = route
+    if (action === null || (isRoutine && !isFromPage(request))) return
+    const about = Object.entries({ ...params, name: params.name || undefined, ...logged })
+    const fields = {
+      user: caller.principal,
+      client: caller.clientHost.slice(1),
+      action,
+      status,
+      // Apart, so that no route's field can replace the user or a field of the log.
+      about: Object.fromEntries(about.map(([name, value]) => [name, shortened(value)])),
+    }
+    if (status < 400) this.#log.info(fields, action)
+    else if (status === 403) this.#denials.warn(action, fields, `${action}: denied`)
+    // Any other refusal has changed nothing.
+    else if (status >= 500 || logged !== undefined)
+      this.#log.info(fields, `${action}: failed, but may have had an effect`)
+  }
+}
+
+function shortened(value: unknown): unknown {
+  if (Array.isArray(value)) {
+    const more = value.length > itemsMax ? [`${value.length - itemsMax} more`] : []
+    return [...value.slice(0, itemsMax).map(shortened), ...more]
+  }
+  return typeof value === 'string' && value.length > textCharsMax ? `${value.slice(0, textCharsMax)}…` : value
+}
