@@ -5,6 +5,8 @@
  * 4+ isolation level: who reads what is committed gets records up to the last stable offset, and is told which of them were aborted. 7+ sessions. 9+ leader
  * epochs. 11+ the consumer's rack (`nearest-replica.ts`). 12+ last fetched epoch, which only followers send. 13+ topic ids. 16+ says who leads instead. Followers do not fetch on
  * a client's connection: they would move the high watermark.
+ *
+ * Partitions in which nothing has changed since the consumer's last fetch are skipped (`records/idle-partitions.ts`).
  */
 import { offset } from '../../base/ids.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -16,6 +18,7 @@ import { accessRules } from '../access/api-permissions.ts'
 import {
   bytesOf,
   type Found,
+  foundAtEnd,
   isLedAsFound,
   nothingFound,
   notWanted,
@@ -25,14 +28,15 @@ import {
   withoutRecords,
 } from '../records/fetch-read.ts'
 import {
-  type FetchPartition,
   type FetchSession,
+  moveToEnd,
   partitionKey,
   partitionsByKey,
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
+import { askedPartition, byRank, type FetchPartition, type IdlePartitions } from '../records/idle-partitions.ts'
 import { type ReadHere, zoneOf } from '../request/client-zone.ts'
-import type { RequestContext } from '../request/context.ts'
+import { peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
@@ -53,14 +57,20 @@ export const fetch = handler({
   async handle(request: FetchRequest, context): Promise<FetchResponse> {
     const plan = planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
-    const mayBeRelayed = request.rackId !== '' || zoneOf(context) !== null
-    const relayed = mayBeRelayed ? context.parts.relaying?.read(plan.partitions, request, context) : null
-    const found = await (relayed ?? readHere(plan.partitions, request, context))
-    for (const { release } of found) if (release !== undefined) context.releases.push(release)
-    const told = plan.session === null ? found : newsOf(plan, plan.session, found)
-    const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
-    const responses = answers(plan.partitions, told, request.isolationLevel, hints)
-    return { sessionId: plan.session?.id ?? 0, responses, ...hints?.nodes }
+    const { session, idle } = plan
+    const skips = idle !== null && maySkip(idle, request, context)
+    if (!skips) idle?.activateAll()
+    if (idle !== null) idle.fetches++
+    try {
+      const read = await (skips ? readActive(plan, idle, request, context) : readAll(plan, request, context))
+      for (const { release } of read.found) if (release !== undefined) context.releases.push(release)
+      const told = session === null ? read.found : newsOf(plan, session, read)
+      const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
+      const responses = answers(read.partitions, told, request.isolationLevel, hints)
+      return { sessionId: session?.id ?? 0, responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
+    } finally {
+      if (idle !== null) idle.fetches--
+    }
   },
 
   failed(request: FetchRequest, error, { version }): FetchResponse {
@@ -73,9 +83,11 @@ export const fetch = handler({
   refused(request: FetchRequest, error, context): FetchResponse {
     const plan = sessionErrors.has(error) ? error : planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
-    const found = foundAll(plan.partitions, error)
-    const told = plan.session === null ? found : newsOf(plan, plan.session, found)
-    return { sessionId: plan.session?.id ?? 0, responses: answers(plan.partitions, told, request.isolationLevel) }
+    plan.idle?.activateAll()
+    const partitions = plan.all()
+    const found = foundAll(partitions, error)
+    const told = plan.session === null ? found : newsOf(plan, plan.session, { partitions, found })
+    return { sessionId: plan.session?.id ?? 0, responses: answers(partitions, told, request.isolationLevel) }
   },
 })
 
@@ -90,53 +102,60 @@ function foundAll(partitions: readonly FetchPartition[], error: KafkaErrorName):
 }
 
 interface Plan {
-  readonly partitions: readonly FetchPartition[]
+  /** In the order in which they are read. A function, because most fetches of a session do not need them. */
+  readonly all: () => readonly FetchPartition[]
   readonly session: FetchSession | null
+  /** Null where nothing is remembered of the consumer. */
+  readonly idle: IdlePartitions | null
   /** Whether everything is told, or only what is new to the session. */
   readonly full: boolean
 }
 
+/** What was found, at the places of the partitions. */
+interface Read {
+  readonly partitions: readonly FetchPartition[]
+  readonly found: readonly Found[]
+}
+
 /** Which partitions are meant, going by the request and, from 7 on, by its session. */
 function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErrorName {
-  const { principal, parts, version } = context
+  const { principal, parts, version, connection } = context
   const { sessionId, sessionEpoch } = request
   const { fetchSessions } = parts
-  const partitions = askedPartitions(request)
   const byTopicId = version >= topicIdsSince
-  if (sessionEpoch === sessionEpochs.initial || sessionEpoch === sessionEpochs.final) {
-    if (sessionId !== 0) fetchSessions.close(sessionId, principal)
-    if (sessionEpoch === sessionEpochs.final || partitions.length === 0) return fullPlan(partitions)
+  if (sessionId !== 0 && (sessionEpoch === sessionEpochs.initial || sessionEpoch === sessionEpochs.final))
+    fetchSessions.close(sessionId, principal)
+  if (sessionEpoch === sessionEpochs.final) {
+    // All other nodes share one connection object.
+    const repeated =
+      connection === peerConnection ? null : fetchSessions.repeated.follow(connection, request, byTopicId)
+    return repeated === null ? fullPlan(askedPartitions(request)) : fullPlan(repeated.partitions, repeated.idle)
+  }
+  const partitions = askedPartitions(request)
+  if (sessionEpoch === sessionEpochs.initial) {
+    if (partitions.length === 0) return fullPlan(partitions)
     const byKey = partitionsByKey(partitions)
-    return { partitions: [...byKey.values()], session: fetchSessions.open(principal, byTopicId, byKey), full: true }
+    const session = fetchSessions.open(principal, byTopicId, byKey)
+    return { ...fullPlan([...byKey.values()], session?.idle), session }
   }
   const session = fetchSessions.resume(sessionId, sessionEpoch, principal, byTopicId)
   if (typeof session === 'string') return session
   const fits = fetchSessions.update(session, partitions, forgottenKeys(request))
-  const all = [...session.partitions.values()]
-  if (all.length === 0) fetchSessions.close(session.id, principal)
+  const all = () => [...session.partitions.values()].sort(byRank)
+  const isEmpty = session.partitions.size === 0
+  if (isEmpty) fetchSessions.close(session.id, principal)
   // A session that ends here is answered in full and without an id, which tells the client so.
-  return !fits || all.length === 0 ? fullPlan(all) : { partitions: all, session, full: false }
+  return !fits || isEmpty ? fullPlan(all()) : { all, session, idle: session.idle, full: false }
 }
 
-function fullPlan(partitions: readonly FetchPartition[]): Plan {
-  return { partitions, session: null, full: true }
+function fullPlan(partitions: readonly FetchPartition[], idle: IdlePartitions | null = null): Plan {
+  return { all: () => partitions, session: null, idle, full: true }
 }
 
 function askedPartitions({ topics }: FetchRequest): FetchPartition[] {
   const all: FetchPartition[] = []
   for (const { topic, topicId, partitions } of topics) {
-    for (const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch } of partitions) {
-      all.push({
-        topic,
-        topicId,
-        partition,
-        fetchOffset,
-        bytesMax: partitionMaxBytes,
-        currentLeaderEpoch,
-        toldHighWatermark: -1,
-        toldLogStart: -1,
-      })
-    }
+    for (const asked of partitions) all.push(askedPartition(topic, topicId, asked))
   }
   return all
 }
@@ -147,35 +166,119 @@ function forgottenKeys({ forgottenTopicsData }: FetchRequest): string[] {
   )
 }
 
-/** Of partitions that this node leads or follows. The caller releases the records. */
-export const readHere: ReadHere = async (partitions, request, context) => {
-  const read = await find(partitions, request, context)
-  const { isLeased } = context.parts.storage
-  if (!read.some(one => needsConfirmation(one, isLeased))) return read
-  try {
-    const found = await confirmed(read, partitions, request, context)
-    for (const [place, one] of read.entries()) if (found[place] !== one) one.release?.()
-    return found
-  } catch (error) {
-    for (const { release } of read) release?.()
-    throw error
+/** Not where the result depends on what no partition reports: the lease, and whether a relay or a follower could serve the consumer. */
+function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestContext): boolean {
+  const { storage, configs } = context.parts
+  const { rackId } = request
+  if (idle.fetches > 0 || !storage.isLeased || isOfFollower(request)) return false
+  if (mayBeRelayed(request, context)) return false
+  return rackId === '' || !configs.settings.followersServe || isOwnRack(rackId, context)
+}
+
+function mayBeRelayed({ rackId }: FetchRequest, context: RequestContext): boolean {
+  return context.parts.relaying != null && (rackId !== '' || zoneOf(context) !== null)
+}
+
+function isOfFollower({ replicaId, replicaState }: FetchRequest): boolean {
+  return replicaId >= 0 || replicaState.replicaId >= 0
+}
+
+async function readAll(plan: Plan, request: FetchRequest, context: RequestContext): Promise<Read> {
+  const partitions = plan.all()
+  const relayed = mayBeRelayed(request, context) ? context.parts.relaying?.read(partitions, request, context) : null
+  return { partitions, found: await (relayed ?? readHere(partitions, request, context)) }
+}
+
+/** Gives the same response as `readAll`. */
+async function readActive(
+  plan: Plan,
+  idle: IdlePartitions,
+  request: FetchRequest,
+  context: RequestContext,
+): Promise<Read> {
+  const { access, clock, storage } = context.parts
+  const { state } = storage.security
+  const conditions = [access, context.principal, state, state.version, state.acls.version, request.isolationLevel]
+  const active = idle.begin(conditions, clock.monotonicMs())
+  const partitions: FetchPartition[] = []
+  const wanted = wantedOf(active, request, context).filter((want, place) => {
+    const asked = active[place]!
+    const found = foundAtEnd(want)
+    const isIdle = found !== null && (plan.session === null || !hasMoved(asked, found))
+    if (isIdle) idle.makeIdle(asked, want, found)
+    else partitions.push(asked)
+    return !isIdle
+  })
+  let read = await find(partitions, wanted, idle, request, context)
+  if (plan.session === null) read = inRequestOrder(plan.all(), read)
+  else if (!storage.isLeased) read = withIdle(read, idle)
+  const checking = confirm(read, request, context)
+  if (checking === null) return read
+  const found = await checking
+  // They may be told an error now, and must then be told when it is over.
+  idle.activateAll()
+  return { partitions: read.partitions, found }
+}
+
+function inRequestOrder(all: readonly FetchPartition[], read: Read): Read {
+  const found = all.map(asked => asked.idle?.found as Found)
+  for (const [place, asked] of read.partitions.entries()) found[asked.rank as number] = read.found[place]!
+  return { partitions: all, found }
+}
+
+function withIdle(read: Read, idle: IdlePartitions): Read {
+  const wasRead = new Set(read.partitions)
+  const others = [...idle.all, ...idle.woken].filter(({ asked }) => !wasRead.has(asked))
+  return {
+    partitions: [...read.partitions, ...others.map(({ asked }) => asked)],
+    found: [...read.found, ...others.map(({ found }) => found)],
   }
 }
 
+/** Of partitions that this node leads or follows. The caller releases the records. */
+export const readHere: ReadHere = async (partitions, request, context) => {
+  const read = await find(partitions, wantedOf(partitions, request, context), null, request, context)
+  return confirm(read, request, context) ?? read.found
+}
+
+/** Null if all that was found may be told as it is. */
+function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly Found[]> | null {
+  const { isLeased } = context.parts.storage
+  if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
+  return confirmed(read.found, read.partitions, request, context).then(
+    found => {
+      for (const [place, one] of read.found.entries()) if (found[place] !== one) one.release?.()
+      return found
+    },
+    error => {
+      for (const { release } of read.found) release?.()
+      throw error
+    },
+  )
+}
+
+/** Reads `active`, and those of the idle partitions that change while it waits. */
 async function find(
-  partitions: readonly FetchPartition[],
+  active: readonly FetchPartition[],
+  wantedNow: Wanted[],
+  idle: IdlePartitions | null,
   request: FetchRequest,
   context: RequestContext,
-): Promise<readonly Found[]> {
-  let wanted = wantedOf(partitions, request, context)
+): Promise<Read> {
+  let partitions = active
+  let wanted = wantedNow
   if (wanted.some(needsNewerMetadata)) {
     await context.parts.storage.catchUp()
+    partitions = withWoken(active, idle)
+    idle?.forgetWoken()
     wanted = wantedOf(partitions, request, context)
   }
   const { rackId } = request
   const { readReferrals } = context.parts
-  const checked = (found: readonly Found[]) =>
-    rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context))
+  const checked = (found: readonly Found[]): Read => ({
+    partitions,
+    found: rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context)),
+  })
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
   const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
@@ -184,7 +287,7 @@ async function find(
   const signal = context.endOfWait ?? context.connection.signal
   // Where memory is short there is no more to wait for than it has room for.
   const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
-  let found = await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)
+  let found = wanted.length === 0 ? [] : await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)
   const bytes = bytesOf(found)
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
   const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax))
@@ -193,16 +296,30 @@ async function find(
     bytesMissing <= 0 ||
     wanted.some(({ referral }) => referral !== undefined) ||
     found.some(({ error, isLate, records }) => error !== 'NONE' || isLate === true || records instanceof RecordsInFile)
-  if (isEnough || waitMs === 0 || wanted.length === 0) return checked(found)
+  const hasNoPartitions = wanted.length === 0 && (idle === null || idle.size + idle.woken.length === 0)
+  if (isEnough || waitMs === 0 || hasNoPartitions) return checked(found)
   // What is not enough yet is read again later: a fetch that waits keeps no records alive.
   if (bytes > 0) found = found.map(withoutRecords)
-  const changed = await context.parts.fetchWaits.until({ wanted, found, bytesMissing, waitMs, signal })
-  if (signal.aborted || changed.size + bytes === 0) return checked(found)
-  if (!wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
+  let changed = await context.parts.fetchWaits.until({ wanted, found, idle, bytesMissing, waitMs, signal })
+  const wokenCount = idle?.woken.length ?? 0
+  if (signal.aborted || changed.size + wokenCount + bytes === 0) return checked(found)
+  if (wokenCount > 0) {
+    const before = partitions
+    const unchanged = new Set(before.filter((_, place) => !changed.has(place)))
+    partitions = withWoken(before, idle)
+    const places = new Set<number>()
+    for (const [place, asked] of partitions.entries()) if (!unchanged.has(asked)) places.add(place)
+    changed = places
+  }
+  if (wokenCount > 0 || !wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
   // At the end of a busy log, a follower may never have caught up at the moment at which a fetch arrives.
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
   return checked(await readInOrder(wanted, bytesMax, changed, answerMemory))
+}
+
+function withWoken(active: readonly FetchPartition[], idle: IdlePartitions | null): readonly FetchPartition[] {
+  return idle === null ? active : [...active, ...idle.woken.map(({ asked }) => asked)].sort(byRank)
 }
 
 /**
@@ -246,7 +363,7 @@ function needsNewerMetadata({ error, partition, from, isFollowed }: Wanted): boo
 
 function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Wanted[] {
   const byId = context.version >= topicIdsSince
-  const isFollower = request.replicaId >= 0 || request.replicaState.replicaId >= 0
+  const isFollower = isOfFollower(request)
   const isUnseen = context.connection.takesFiles === true
   const how = { isCommitted: request.isolationLevel === readCommitted, isUnseen }
   const isNear = isOwnRack(request.rackId, context)
@@ -276,11 +393,11 @@ function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, 
  * offsets that moved, the first one all. To leave out a partition that changed would hang its consumer. Partitions that gave
  * records go to the end, so that the others come first next time.
  */
-function newsOf({ partitions, full }: Plan, session: FetchSession, found: readonly Found[]): (Found | null)[] {
+function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Read): (Found | null)[] {
   return found.map((result, place) => {
     const partition = partitions[place]!
     const { error, records, highWatermark, logStartOffset } = result
-    const moved = highWatermark !== partition.toldHighWatermark || logStartOffset !== partition.toldLogStart
+    const moved = hasMoved(partition, result)
     partition.toldHighWatermark = error === 'NONE' ? highWatermark : -1
     partition.toldLogStart = error === 'NONE' ? logStartOffset : -1
     if (records.length > 0) moveToEnd(session, partition)
@@ -289,12 +406,8 @@ function newsOf({ partitions, full }: Plan, session: FetchSession, found: readon
   })
 }
 
-function moveToEnd({ partitions }: FetchSession, partition: FetchPartition): void {
-  const key = partitionKey(partition.topic, partition.topicId, partition.partition)
-  // Another request of the client may have forgotten it meanwhile.
-  if (partitions.get(key) !== partition) return
-  partitions.delete(key)
-  partitions.set(key, partition)
+function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWatermark, logStartOffset }: Found) {
+  return highWatermark !== toldHighWatermark || logStartOffset !== toldLogStart
 }
 
 /** Answers by topic; null in `found` leaves a partition out. A topic comes again when another stands between. */
@@ -316,23 +429,31 @@ function answers(
       topics.push({ topic: partition.topic, topicId: partition.topicId, partitions: answered })
     }
     last = partition
-    const hint = hints?.of(result.error, partition.topic, partition.topicId, partition.partition)
-    answered.push({ ...answer(partition.partition, result, isolationLevel), ...hint })
+    const hint =
+      result.error === 'NONE' ? null : hints?.of(result.error, partition.topic, partition.topicId, partition.partition)
+    answered.push(answer(partition.partition, result, isolationLevel, hint?.currentLeader))
   }
   return topics
 }
 
 const readCommitted = 1
+const noneAborted: Found['aborted'] & {} = []
 
-function answer(partitionIndex: number, result: Found, isolationLevel: number): PartitionAnswer {
-  const { error, records, highWatermark, lastStableOffset, logStartOffset, aborted = [] } = result
+function answer(
+  partitionIndex: number,
+  result: Found,
+  isolationLevel: number,
+  currentLeader: PartitionAnswer['currentLeader'],
+): PartitionAnswer {
+  const { error, records, highWatermark, lastStableOffset, logStartOffset, aborted = noneAborted } = result
   return {
     partitionIndex,
     errorCode: kafkaErrors[error],
     highWatermark,
     lastStableOffset,
     logStartOffset,
-    abortedTransactions: isolationLevel === readCommitted ? [...aborted] : null,
+    abortedTransactions: isolationLevel === readCommitted ? aborted : null,
+    currentLeader,
     preferredReadReplica: result.readReplica ?? -1,
     // Empty, never null: some clients take null records for a broken answer.
     records,

@@ -282,6 +282,12 @@ export function nothingFound(error: KafkaErrorName): Found {
   return { error, records: emptyRope, highWatermark: -1, lastStableOffset: -1, logStartOffset: -1 }
 }
 
+/** What a fetch finds in a partition that this node leads, if the consumer is at its end; else null. */
+export function foundAtEnd(want: Wanted): Found | null {
+  const found = want.partition === null || want.isFollowed ? null : withoutReading(want, 1, true, false)
+  return found?.error === 'NONE' ? found : null
+}
+
 /** Most partitions of most fetches have nothing new, which costs no more than a comparison. */
 function withoutReading(want: Wanted, left: number, first: boolean, changed: boolean): Found | null {
   const { partition } = want
@@ -291,7 +297,7 @@ function withoutReading(want: Wanted, left: number, first: boolean, changed: boo
   if (want.isCommitted && lastStableOffset === null) return nothingFound('OFFSET_NOT_AVAILABLE')
   // A follower hears of a commit a moment after the leader's consumers do.
   const isAhead = want.isFollowed && want.from > highWatermark
-  const upToDate = isAhead || (want.from === readableEnd(partition, want) && !changed)
+  const upToDate = isAhead || (want.from === (want.isCommitted ? lastStableOffset : highWatermark) && !changed)
   return upToDate || (left === 0 && !first)
     ? { error: 'NONE', records: emptyRope, highWatermark, lastStableOffset: lastStableOffset ?? -1, logStartOffset }
     : null

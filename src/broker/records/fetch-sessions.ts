@@ -10,28 +10,21 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type FetchPartition, IdlePartitions } from './idle-partitions.ts'
+import { RepeatedFetches } from './repeated-fetches.ts'
 
-/** What a consumer wants of one partition. */
-export interface FetchPartition {
-  /** Empty where the request names topics by id. */
-  readonly topic: string
-  readonly topicId: TopicId
-  readonly partition: number
-  fetchOffset: number
-  bytesMax: number
-  currentLeaderEpoch: number
-  /** What the session's last answer said; -1 forces the next one to say it. */
-  toldHighWatermark: number
-  toldLogStart: number
-}
+export type { FetchPartition }
 
 export interface FetchSession {
   readonly id: number
   readonly principal: string
   /** Whether its partitions are named by topic id; a client that changes its mind must start over. */
   readonly byTopicId: boolean
-  /** By `partitionKey`, in the order in which they are read. */
+  /** By `partitionKey`. */
   readonly partitions: Map<string, FetchPartition>
+  readonly idle: IdlePartitions
+  /** The highest rank that a partition has. */
+  lastRank: number
   /** What the next request must say. */
   epoch: number
   usedMs: number
@@ -42,10 +35,12 @@ export const sessionEpochs = { initial: 0, final: -1 } as const
 
 /** How long a session may rest before another may take its place. Kafka's figure. */
 const evictableAfterMs = 120_000
-/** How many partitions all sessions may remember together: some 200 bytes each. */
+/** How many partitions all sessions may remember together: some 600 bytes each. */
 const partitionsMaxDefault = 500_000
 
 export class FetchSessions {
+  /** What is remembered of consumers that have no session. */
+  readonly repeated = new RepeatedFetches()
   readonly #clock: Clock
   readonly #random: Random
   readonly #sessionsMax: number
@@ -73,8 +68,14 @@ export class FetchSessions {
       principal,
       byTopicId,
       partitions,
+      idle: new IdlePartitions(),
+      lastRank: 0,
       epoch: 1,
       usedMs: this.#clock.monotonicMs(),
+    }
+    for (const partition of partitions.values()) {
+      moveToEnd(session, partition)
+      session.idle.activate(partition)
     }
     this.#sessions.set(session.id, session)
     this.#partitions += partitions.size
@@ -97,8 +98,16 @@ export class FetchSessions {
   /** Adds partitions to a session and takes others out. False at the bound: the session is closed then. */
   update(session: FetchSession, wanted: readonly FetchPartition[], forgotten: readonly string[]): boolean {
     const before = session.partitions.size
-    for (const partition of wanted) remember(session.partitions, partition)
-    for (const key of forgotten) session.partitions.delete(key)
+    for (const partition of wanted) {
+      const known = remember(session.partitions, partition)
+      if (known === partition) moveToEnd(session, known)
+      session.idle.activate(known)
+    }
+    for (const key of forgotten) {
+      const known = session.partitions.get(key)
+      if (known !== undefined) session.idle.remove(known)
+      session.partitions.delete(key)
+    }
     this.#partitions += session.partitions.size - before
     if (this.#partitions <= this.#partitionsMax) return true
     this.#drop(session)
@@ -125,6 +134,7 @@ export class FetchSessions {
 
   #drop(session: FetchSession): void {
     if (this.#sessions.delete(session.id)) this.#partitions -= session.partitions.size
+    session.idle.activateAll()
   }
 
   /** Drawn, so that nobody comes upon another's session by counting. */
@@ -134,6 +144,11 @@ export class FetchSessions {
       if (id !== 0 && !this.#sessions.has(id)) return id
     }
   }
+}
+
+/** The other partitions of the session are read before it from now on. */
+export function moveToEnd(session: FetchSession, partition: FetchPartition): void {
+  partition.rank = ++session.lastRank
 }
 
 export function partitionKey(topic: string, topicId: TopicId, partition: number): string {
@@ -147,14 +162,15 @@ export function partitionsByKey(partitions: readonly FetchPartition[]): Map<stri
   return byKey
 }
 
-function remember(byKey: Map<string, FetchPartition>, wanted: FetchPartition): void {
+function remember(byKey: Map<string, FetchPartition>, wanted: FetchPartition): FetchPartition {
   const key = partitionKey(wanted.topic, wanted.topicId, wanted.partition)
   const known = byKey.get(key)
   if (known === undefined) {
     byKey.set(key, wanted)
-    return
+    return wanted
   }
   known.fetchOffset = wanted.fetchOffset
   known.bytesMax = wanted.bytesMax
   known.currentLeaderEpoch = wanted.currentLeaderEpoch
+  return known
 }

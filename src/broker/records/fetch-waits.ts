@@ -2,16 +2,18 @@
  * Fetches that wait for more. A partition that changes wakes those that want it; each then counts only what is new in the
  * partitions that changed, once, however often it is woken. Nothing is held while waiting: the fetch reads again at the end.
  */
-import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Found, isLedAsFound, readableEnd, type Wanted, wholeBatches } from './fetch-read.ts'
+import type { IdlePartitions } from './idle-partitions.ts'
 
 export interface WaitRequest {
   readonly wanted: readonly Wanted[]
   /** What was found just now. */
   readonly found: readonly Found[]
+  /** The fetch's other partitions. Each is watched like the wanted ones once it changes, at the next place behind them. */
+  readonly idle?: IdlePartitions | null
   /** How many more bytes are worth an answer. */
   readonly bytesMissing: number
   readonly waitMs: number
@@ -53,7 +55,7 @@ export class FetchWaits {
     this.#watched += watching
     try {
       if (signal.aborted) wait.end()
-      if (!crowded) wait.watch(wanted, found)
+      if (!crowded) wait.watch(wanted, found, request.idle ?? null)
       return await wait.ended
     } finally {
       this.#watched -= watching
@@ -91,18 +93,22 @@ class FetchWait {
     this.#reject = reject
   }
 
-  watch(wanted: readonly Wanted[], found: readonly Found[]): void {
-    for (let place = 0; place < wanted.length; place++) {
-      const want = wanted[place]!
-      const { partition, from } = want
-      if (partition === null) continue
-      const seen = (want.isCommitted ? found[place]!.lastStableOffset : found[place]!.highWatermark) as Offset
-      const countedTo = Math.max(from, seen) as Offset
-      const watch: Watch = { place, partition, wanted: want, countedTo, queued: false }
-      this.#unsubscribers.push(partition.onChange(() => this.#onChange(watch)))
-      // It may have changed since it was read.
-      if (readableEnd(partition, want) !== seen || !isLedAsFound(want)) this.#onChange(watch)
-    }
+  watch(wanted: readonly Wanted[], found: readonly Found[], idle: IdlePartitions | null): void {
+    let place = 0
+    for (; place < wanted.length; place++) this.#watchOne(place, wanted[place]!, found[place]!, false)
+    if (idle !== null)
+      this.#unsubscribers.push(idle.onWake(one => this.#watchOne(place++, one.wanted, one.found, true)))
+  }
+
+  #watchOne(place: number, want: Wanted, found: Found, hasChanged: boolean): void {
+    const { partition, from } = want
+    if (partition === null) return
+    const seen = (want.isCommitted ? found.lastStableOffset : found.highWatermark) as Offset
+    const countedTo = Math.max(from, seen) as Offset
+    const watch: Watch = { place, partition, wanted: want, countedTo, queued: false }
+    this.#unsubscribers.push(partition.onChange(() => this.#onChange(watch)))
+    // It may have changed since it was read.
+    if (hasChanged || readableEnd(partition, want) !== seen || !isLedAsFound(want)) this.#onChange(watch)
   }
 
   unwatch(): void {
@@ -122,14 +128,16 @@ class FetchWait {
     if (this.#counting) return
     this.#counting = true
     // What else changes in this turn is counted together.
-    queueMicrotask(() => void this.#count())
+    void Promise.resolve().then(() => this.#count())
   }
 
   async #count(): Promise<void> {
     try {
       for (let watch = this.#queue.pop(); watch !== undefined; watch = this.#queue.pop()) {
         watch.queued = false
-        if (await this.#isEnough(watch)) this.end()
+        if (!this.#isPlainlyEnough(watch) && !(await this.#isEnough(watch))) continue
+        // Nothing more is counted: `#counting` stays set.
+        return this.end()
       }
     } catch (error) {
       this.#reject(error)
@@ -137,12 +145,14 @@ class FetchWait {
     this.#counting = false
   }
 
+  #isPlainlyEnough({ partition, wanted, countedTo }: Watch): boolean {
+    return (this.#bytesMissing <= 1 && readableEnd(partition, wanted) > countedTo) || !isLedAsFound(wanted)
+  }
+
   /** Counts on from where it stopped, so that a batch that did not fit into one read is counted by the next. */
   async #isEnough(watch: Watch): Promise<boolean> {
     const { partition } = watch
-    if (!isLedAsFound(watch.wanted)) return true
     if (watch.wanted.isFollowed && watch.countedTo > partition.highWatermark) return false
-    if (this.#bytesMissing <= 1 && readableEnd(partition, watch.wanted) > watch.countedTo) return true
     // Read at least once: that the partition is gone, or its start has moved, shows there.
     do {
       const { records, error, release } = await partition.read({

@@ -1,0 +1,125 @@
+/**
+ * Consumers without sessions (librdkafka, kafkajs) name all their partitions in every fetch, nearly all as in the one before. The broker
+ * remembers the last fetch of a connection, so that it can skip idle partitions as it does in a session. Clients cannot tell.
+ */
+import type { TopicId } from '../../base/ids.ts'
+import type { FetchRequest } from '../../wire/messages/fetch.ts'
+import type { ConnectionContext } from '../request/context.ts'
+import { askedPartition, type FetchPartition, IdlePartitions } from './idle-partitions.ts'
+
+/** Fewer are looked at sooner than they are remembered. */
+const partitionsMin = 8
+/** Of all connections together, some 600 bytes each. Beyond it a fetch looks at all its partitions. */
+const partitionsMaxDefault = 100_000
+/** No topic has a longer name. */
+const nameLengthMax = 249
+
+export interface RepeatedFetch {
+  /** In the order of the request: each has its place for its rank. */
+  readonly partitions: readonly FetchPartition[]
+  readonly idle: IdlePartitions
+}
+
+interface Remembered {
+  /** By name or id. */
+  readonly topics: Map<string, Map<number, FetchPartition>>
+  readonly idle: IdlePartitions
+  partitions: readonly FetchPartition[]
+  byTopicId: boolean
+}
+
+export class RepeatedFetches {
+  readonly #partitionsMax: number
+  readonly #last = new WeakMap<ConnectionContext, Remembered>()
+  #partitions = 0
+
+  constructor(partitionsMax = partitionsMaxDefault) {
+    this.#partitionsMax = partitionsMax
+  }
+
+  /** Partitions that are remembered now. */
+  get size(): number {
+    return this.#partitions
+  }
+
+  /** Puts the request in the place of the connection's last one. Null if it is not remembered. */
+  follow(connection: ConnectionContext, { topics }: FetchRequest, byTopicId: boolean): RepeatedFetch | null {
+    let count = 0
+    for (const { partitions } of topics) count += partitions.length
+    if (count < partitionsMin) return null
+    const last = this.#last.get(connection) ?? this.#open(connection)
+    if (last.idle.fetches > 0) return null
+    if (last.byTopicId !== byTopicId) this.#forget(last)
+    last.byTopicId = byTopicId
+    const before = last.partitions
+    const fits = this.#partitions - before.length + count <= this.#partitionsMax && !connection.signal.aborted
+    const partitions = fits ? update(last, topics) : null
+    if (partitions === null) {
+      this.#forget(last)
+      return null
+    }
+    this.#partitions += partitions.length - before.length
+    last.partitions = partitions
+    return { partitions, idle: last.idle }
+  }
+
+  #open(connection: ConnectionContext): Remembered {
+    const last: Remembered = { topics: new Map(), idle: new IdlePartitions(), partitions: [], byTopicId: false }
+    this.#last.set(connection, last)
+    connection.signal.addEventListener('abort', () => this.#forget(last), { once: true })
+    return last
+  }
+
+  #forget(last: Remembered): void {
+    for (const known of last.topics.values()) for (const asked of known.values()) last.idle.remove(asked)
+    last.topics.clear()
+    this.#partitions -= last.partitions.length
+    last.partitions = []
+  }
+}
+
+/** Null for a request that is not worth it: it names a partition twice, or a topic that cannot exist. */
+function update(last: Remembered, topics: FetchRequest['topics']): FetchPartition[] | null {
+  const { idle, byTopicId } = last
+  const keyOf = (topic: string, topicId: TopicId) => (byTopicId ? topicId : topic)
+  const all: FetchPartition[] = []
+  const isNamed = (asked: FetchPartition) => all[asked.rank ?? 0] === asked
+  let repeated = 0
+  for (const { topic, topicId, partitions } of topics) {
+    if (topic.length > nameLengthMax) return null
+    if (partitions.length === 0) continue
+    let known = last.topics.get(keyOf(topic, topicId))
+    if (known === undefined) {
+      known = new Map()
+      last.topics.set(keyOf(topic, topicId), known)
+    }
+    for (const now of partitions) {
+      let asked = known.get(now.partition)
+      if (asked === undefined) {
+        asked = askedPartition(topic, topicId, now)
+        known.set(now.partition, asked)
+        idle.activate(asked)
+      } else if (isNamed(asked)) return null
+      else {
+        repeated++
+        if (asked.fetchOffset !== now.fetchOffset || asked.currentLeaderEpoch !== now.currentLeaderEpoch)
+          idle.activate(asked)
+        asked.fetchOffset = now.fetchOffset
+        asked.currentLeaderEpoch = now.currentLeaderEpoch
+        asked.bytesMax = now.partitionMaxBytes
+      }
+      asked.rank = all.length
+      all.push(asked)
+    }
+  }
+  if (repeated === last.partitions.length) return all
+  for (const asked of last.partitions) {
+    if (isNamed(asked)) continue
+    const key = keyOf(asked.topic, asked.topicId)
+    const known = last.topics.get(key)!
+    known.delete(asked.partition)
+    if (known.size === 0) last.topics.delete(key)
+    idle.remove(asked)
+  }
+  return all
+}
