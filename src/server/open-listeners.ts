@@ -214,6 +214,7 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     doors: () => doorTexts(doors),
     connections: () => connectionsOf({ kafka, text, http }),
     requestBytes: () => kafka.requestBytes,
+    clientSettings: () => kafka.clientSettings(settings, authenticator),
     loopDelayMs: loopDelay.ms,
   }
   const routes = routesFor(settings)

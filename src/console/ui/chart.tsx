@@ -22,22 +22,27 @@ export interface ChartProps {
   readonly series: readonly Series[]
   readonly format?: (value: number | null) => string
   readonly height?: number
+  /** Times whose values are incomplete. Say so beside the chart. */
+  readonly shaded?: readonly { readonly fromMs: number; readonly toMs: number }[]
 }
 
 const colorOf = ({ color }: Series, index: number) => color ?? `var(--series-${(index % 3) + 1})`
 
-export function Chart({ label, timesMs, series, format = compact, height = 160 }: ChartProps) {
+export function Chart({ label, timesMs, series, format = compact, height = 160, shaded = [] }: ChartProps) {
   const element = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | null>(null)
   const [pointed, setPointed] = useState<number | null>(null)
   const data = [timesMs, ...series.map(({ values }) => values)] as unknown as uPlot.AlignedData
   const latestFormat = useRef(format)
   latestFormat.current = format
+  const latestShaded = useRef(shaded)
+  latestShaded.current = shaded
 
   useEffect(() => {
     const parent = element.current!
     const options = optionsOf(parent, series, value => latestFormat.current(value), setPointed)
-    const made = new uPlot({ ...options, width: parent.clientWidth, height }, data, parent)
+    const plugins = [{ hooks: { drawClear: (plot: uPlot) => shade(plot, latestShaded.current) } }]
+    const made = new uPlot({ ...options, plugins, width: parent.clientWidth, height }, data, parent)
     const observer = new ResizeObserver(() => made.setSize({ width: parent.clientWidth, height }))
     observer.observe(parent)
     plot.current = made
@@ -116,6 +121,17 @@ function optionsOf(
       }),
     ],
   }
+}
+
+function shade(plot: uPlot, times: NonNullable<ChartProps['shaded']>): void {
+  const { ctx, bbox } = plot
+  const xOf = (ms: number) => Math.min(Math.max(plot.valToPos(ms, 'x', true), bbox.left), bbox.left + bbox.width)
+  ctx.save()
+  ctx.fillStyle = '#8496a333'
+  ctx.beginPath()
+  for (const { fromMs, toMs } of times) ctx.rect(xOf(fromMs), bbox.top, xOf(toMs) - xOf(fromMs), bbox.height)
+  ctx.fill()
+  ctx.restore()
 }
 
 function fading({ ctx, bbox }: uPlot, rgb: string): CanvasGradient {

@@ -9,6 +9,7 @@ import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
+import type { ClientSettings } from '../kafka/listeners.ts'
 
 export interface Subject {
   readonly broker: () => Broker
@@ -19,6 +20,8 @@ export interface Subject {
   readonly startedAtMs: number
   /** Where clients connect; null for a door that is closed. */
   readonly doors: () => DoorTexts
+  /** How Kafka clients connect. */
+  readonly clientSettings?: () => ClientSettings
   /** Open connections by door. */
   readonly connections: () => Readonly<Record<string, number>>
   /** Bytes of Kafka requests that are arriving or in flight. */

@@ -45,6 +45,20 @@ export interface KafkaDoor extends KafkaListener {
   readonly listener: Listener
 }
 
+/** What a client must know to connect. */
+export interface ClientSettings {
+  readonly createsTopics: boolean
+  readonly listeners: readonly {
+    readonly name: string
+    /** Null: any name of this machine. */
+    readonly host: string | null
+    readonly port: number
+    readonly tls: boolean
+    readonly clientCertificate: boolean
+    readonly mechanisms: readonly string[]
+  }[]
+}
+
 /** The name by which the first listener is known to all nodes of a cluster, and to its own clients where it has no other. */
 const firstName = 'kafka'
 
@@ -107,6 +121,24 @@ export class KafkaDoors {
       ['listeners', doors.map(listenerText).join(',')],
       ['listener.security.protocol.map', doors.map(({ name, protocol }) => `${name}:${protocol}`).join(',')],
     ])
+  }
+
+  clientSettings(settings: Settings, authenticator: Authenticator): ClientSettings {
+    const { saslMechanisms, autoCreateTopics: createsTopics } = settings.broker.settings
+    const listeners = this.#doors.map(({ name, protocol, host, port, advertise, tls, clientAuth, mechanisms }) => {
+      const clientCertificate = tls !== null && clientAuth === 'required'
+      const usesSasl =
+        asksLogin(protocol) || (settings.listeners === null && authenticator.mechanisms !== null && !clientCertificate)
+      const isEverywhere = host === '0.0.0.0' || host === '::'
+      return {
+        name,
+        ...(advertise ?? { host: isEverywhere ? null : host, port }),
+        tls: tls !== null,
+        clientCertificate,
+        mechanisms: usesSasl ? (mechanisms ?? saslMechanisms) : [],
+      }
+    })
+    return { createsTopics, listeners }
   }
 
   /** What other nodes tell clients about where this one is: the first under its common name, too. `ownHost` is how they reach it. */

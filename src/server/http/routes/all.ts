@@ -1,9 +1,10 @@
 /** The routes of `/api/v1` that the console added, by subject. This file is loaded by the first request that may be for one of them. */
 import { apiRoutes } from '../api.ts'
+import * as cluster from '../cluster/routes.ts'
 import type { ReadRoutes } from '../read-route.ts'
 import type { WriteRoutes } from '../writes/route.ts'
 
-const subjects: readonly { readonly reads?: ReadRoutes; readonly writes?: WriteRoutes }[] = []
+const subjects: readonly { readonly reads?: ReadRoutes; readonly writes?: WriteRoutes }[] = [cluster]
 
 export const reads: ReadRoutes = Object.assign({}, ...subjects.map(subject => subject.reads))
 export const readPaths = Object.keys({ ...apiRoutes, ...reads })

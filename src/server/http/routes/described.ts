@@ -1,4 +1,5 @@
 /** The OpenAPI description of all routes, by subject. It is loaded only when a client requests it. */
+import { clusterOperations } from '../cluster/described.ts'
 import { openApiDocument } from '../openapi/document.ts'
 
-export const openApi = openApiDocument({})
+export const openApi = openApiDocument({ Cluster: clusterOperations })

@@ -1,0 +1,105 @@
+/**
+ * Rolls and failovers, read from the chains in the metadata: where one segment follows another, the first says why it was sealed and the
+ * second when. Every node therefore tells the same, also after a restart, for as long as retention keeps the segments.
+ *
+ * One failure seals thousands of segments, so those of one kind and time become one event. Bound: `segmentsMax` segments are looked at,
+ * the newest of each partition.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { SealReason, Segment } from '../../chain/segment.ts'
+import { StepMeter, type Steps } from '../../io/steps.ts'
+
+export const chainEventKinds = ['failover', 'recovery', 'handover', 'replicas', 'roll'] as const
+
+export interface ChainEvent {
+  readonly kind: (typeof chainEventKinds)[number]
+  /** Of the first of its seals. */
+  atMs: number
+  /** The writer before. Null for rolls and changes of replicas, which are counted over all writers. */
+  readonly from: NodeId | null
+  readonly to: Set<NodeId>
+  segments: number
+  readonly topics: Set<string>
+}
+
+type Link = Pick<Segment, 'writer' | 'sealReason' | 'createdAtMs'>
+
+export interface TopicChains {
+  readonly name: string
+  readonly partitions: readonly { readonly chain: readonly Link[] }[]
+}
+
+const segmentsMax = 100_000
+/** Seals of one kind and writer that are no further apart belong together. */
+const burstMs = 5_000
+/** Rolls may never pause, so they are counted by the minute. */
+const rollsMs = 60_000
+
+/** The oldest first. */
+export function* chainEvents(topics: readonly TopicChains[]): Steps<ChainEvent[]> {
+  const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  const linksMax = Math.max(Math.floor(segmentsMax / partitionCount), 2)
+  const buckets = new Map<string, ChainEvent>()
+  const steps = new StepMeter()
+  for (const { name, partitions } of topics) {
+    for (const { chain } of partitions) {
+      const links = chain.slice(-linksMax)
+      for (let i = 1; i < links.length; i++) count(buckets, name, links[i - 1] as Link, links[i] as Link)
+      if (steps.isFullWith(links.length)) yield
+    }
+  }
+  return joinBursts([...buckets.values()].sort((a, b) => a.atMs - b.atMs || (a.from ?? 0) - (b.from ?? 0)))
+}
+
+function count(
+  buckets: Map<string, ChainEvent>,
+  topic: string,
+  sealed: Link,
+  { writer, createdAtMs: atMs }: Link,
+): void {
+  const kind = kindOf(sealed.sealReason, sealed.writer !== writer)
+  if (kind === null) return
+  const from = kind === 'roll' || kind === 'replicas' ? null : sealed.writer
+  const key = `${kind} ${from} ${Math.floor(atMs / (kind === 'roll' ? rollsMs : 1000))}`
+  const event = buckets.get(key) ?? { kind, atMs, from, to: new Set(), segments: 0, topics: new Set() }
+  buckets.set(key, event)
+  event.atMs = Math.min(event.atMs, atMs)
+  event.segments++
+  event.to.add(writer)
+  event.topics.add(topic)
+}
+
+/** Null for a segment that was rewritten later: why it was first sealed is not known any more. */
+function kindOf(reason: SealReason, hasNewWriter: boolean): ChainEvent['kind'] | null {
+  switch (reason) {
+    case 'recovery':
+    case 'forced recovery':
+      return hasNewWriter ? 'failover' : 'recovery'
+    case 'size':
+    case 'age':
+      return 'roll'
+    case 'rotation':
+    case 'reassignment':
+    case 'replica lost':
+    case 'replica joined':
+    case 'replicas wanted':
+      return hasNewWriter ? 'handover' : 'replicas'
+    default:
+      return null
+  }
+}
+
+function joinBursts(events: readonly ChainEvent[]): ChainEvent[] {
+  const latest = new Map<string, { readonly event: ChainEvent; readonly endMs: number }>()
+  return events.filter(event => {
+    const key = `${event.kind} ${event.from}`
+    const before = latest.get(key)
+    const isNew = event.kind === 'roll' || before === undefined || event.atMs - before.endMs > burstMs
+    latest.set(key, { event: isNew ? event : before.event, endMs: event.atMs })
+    if (isNew) return true
+    before.event.segments += event.segments
+    for (const nodeId of event.to) before.event.to.add(nodeId)
+    for (const topic of event.topics) before.event.topics.add(topic)
+    return false
+  })
+}

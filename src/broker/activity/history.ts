@@ -1,0 +1,90 @@
+/** Adds up the rings of all nodes, and says whose part is missing: a node's ring is in its memory, and is gone with its process. */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { ClusterNode, Traffic } from '../../engine/api/storage.ts'
+import type { Activity, Reply } from './activity.ts'
+import { historyApi } from './messages.ts'
+import type { NodeEvent } from './node-events.ts'
+import { type Point, slotCount, slotMs, sumTraffic } from './ring.ts'
+
+export interface HistoryAsk {
+  readonly nodes: readonly Pick<ClusterNode, 'nodeId' | 'isUp' | 'incarnation'>[]
+  readonly nowMs: number
+  /** Null for all. */
+  readonly topicIds: readonly TopicId[] | null
+  readonly maySeeGroup: (groupId: string) => boolean
+}
+
+export interface ClusterHistory {
+  /** The start of the first slot. */
+  readonly fromMs: number
+  /** NaN where no node has a value, or one that has the slot could not tell. */
+  readonly points: readonly Point[]
+  /** Slots that have a value, though this node may have served clients then and its part is not known. */
+  readonly missing: readonly { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[]
+  /** Null if a node that is up has not responded. */
+  readonly current: Traffic | null
+}
+
+type History = Reply<typeof historyApi>
+
+export async function clusterHistory(
+  activity: Pick<Activity, 'ask' | 'events'>,
+  { nodes, nowMs, topicIds, maySeeGroup }: HistoryAsk,
+): Promise<ClusterHistory> {
+  const firstSlot = Math.floor(nowMs / slotMs) - slotCount
+  const fromMs = firstSlot * slotMs
+  const askNode = async (nodeId: NodeId) => {
+    const all = await activity.ask(nodeId, historyApi, { firstSlot, topicIds, groupIds: null })
+    if (all === null || all.groupIds.every(maySeeGroup)) return all
+    return activity.ask(nodeId, historyApi, { firstSlot, topicIds, groupIds: all.groupIds.filter(maySeeGroup) })
+  }
+  const replies = await Promise.all(nodes.map(({ nodeId }) => askNode(nodeId)))
+  const histories = replies.filter(reply => reply !== null)
+  const points = Array.from({ length: slotCount }, (_, i) => sumAt(histories, i, fromMs))
+  const { events } = activity
+  const removed = events.filter(({ kind, nodeId }) => kind === 'removed' && !nodes.some(one => one.nodeId === nodeId))
+  const unknownUntil = new Map(removed.map(({ nodeId, atMs }) => [nodeId, atMs]))
+  for (const [i, { nodeId, incarnation }] of nodes.entries()) {
+    const startedAtMs = replies[i]?.startedAtMs ?? Number.POSITIVE_INFINITY
+    // A node has served nobody before its first start.
+    if (replies[i] === null || incarnation > 1) unknownUntil.set(nodeId, startedAtMs)
+  }
+  const missing = [...unknownUntil].flatMap(([nodeId, untilMs]) => {
+    const own = events.filter(event => event.nodeId === nodeId)
+    const lacks = (i: number) => {
+      const startMs = fromMs + i * slotMs
+      return !Number.isNaN(points[i]?.bytesIn) && startMs < untilMs && mayHaveServed(own, startMs, untilMs)
+    }
+    return rangesOf(lacks).map(([from, to]) => ({ nodeId, fromMs: fromMs + from * slotMs, toMs: fromMs + to * slotMs }))
+  })
+  const isComplete = nodes.every(({ isUp }, i) => !isUp || replies[i] !== null)
+  return { fromMs, points, missing, current: isComplete ? sumTraffic(histories.map(({ current }) => current)) : null }
+}
+
+/** Over the nodes that had started by the end of the slot. */
+function sumAt(histories: readonly History[], index: number, fromMs: number): Point {
+  const endMs = fromMs + (index + 1) * slotMs
+  const points = histories.flatMap(({ startedAtMs, points }) => (startedAtMs < endMs ? (points[index] ?? []) : []))
+  if (points.length === 0) return { recordsIn: Number.NaN, bytesIn: Number.NaN, bytesOut: Number.NaN, lag: Number.NaN }
+  return { ...sumTraffic(points), lag: points.reduce((sum, { lag }) => sum + lag, 0) }
+}
+
+/** In the slot from `startMs` on, and before `untilMs`. False only where this node saw that it was down, or had not joined yet. */
+function mayHaveServed(events: readonly NodeEvent[], startMs: number, untilMs: number): boolean {
+  const changes = events.filter(({ kind }) => kind === 'joined' || kind === 'started' || kind === 'down')
+  const next = changes.find(({ atMs }) => atMs > startMs)
+  const wasAbsent = next?.kind === 'joined' || changes.findLast(({ atMs }) => atMs <= startMs)?.kind === 'down'
+  // The start of the process that has responded is seen shortly before that process begins to record.
+  return !wasAbsent || (next !== undefined && next.atMs < Math.min(startMs + slotMs, untilMs - slotMs))
+}
+
+function rangesOf(holds: (index: number) => boolean): [from: number, to: number][] {
+  const ranges: [number, number][] = []
+  for (let i = 0; i < slotCount; i++) {
+    if (!holds(i)) continue
+    const last = ranges.at(-1)
+    if (last?.[1] === i) last[1]++
+    else ranges.push([i, i + 1])
+  }
+  return ranges
+}

@@ -1,0 +1,174 @@
+/** One card for each node, with its drain. */
+import { useRef, useState } from 'preact/hooks'
+import type { ClusterNode, Drain, NodeFacts } from '../../server/http/cluster/types.ts'
+import { NodeBadge } from '../chain/chain.tsx'
+import { post } from '../core/api.ts'
+import { byteRate, bytes, count, duration, percent, plural, sentence } from '../core/format.ts'
+import { useAction } from '../core/load.ts'
+import { Badge, Meter, NodeChip, nodeColor } from '../ui/badge.tsx'
+import { Button, CodeBlock } from '../ui/button.tsx'
+import { ConfirmDialog } from '../ui/dialog.tsx'
+import { Facts } from '../ui/page.tsx'
+import { ProblemNotice } from '../ui/state.tsx'
+import { Text } from '../ui/text.tsx'
+import { toast } from '../ui/toast.tsx'
+
+export interface NodeCardProps {
+  readonly node: ClusterNode
+  /** Null: the node has not reported them. Undefined: they are being loaded. */
+  readonly facts: NodeFacts | null | undefined
+  readonly drain: Drain | undefined
+  readonly isAlone: boolean
+  /** Its disk is only a cache. */
+  readonly isStateless: boolean
+}
+
+const drainPath = (id: number) => `cluster/nodes/${id}/drain`
+
+export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }: NodeCardProps) {
+  const { id, up, controller, voter, rack, roles, doors, leads, copies, behind, behindBytes } = node
+  const [isAsking, setAsking] = useState(false)
+  const facts = up ? reported : null
+  const role = [...roles, ...(isAlone ? [] : [voter ? 'voter' : 'learner'])].join(', ')
+  return (
+    <section class="card node-card" aria-label={`Node ${id}`} style={{ '--color': nodeColor(id) }}>
+      <header class="row">
+        <NodeChip id={id} hollow={!up} />
+        <h2>{isAlone ? 'Standalone broker' : `Node ${id}`}</h2>
+        {controller && !isAlone && <Badge tone="info">Controller</Badge>}
+        <NodeBadge {...node} />
+        {up && facts === null && (
+          <Badge tone="warning" title="It does not respond, or it runs an earlier release.">
+            No report
+          </Badge>
+        )}
+        {!isAlone && drain === undefined && (
+          <span class="push">
+            <Button small changes label={`Drain node ${id}`} onClick={() => setAsking(true)}>
+              Drain
+            </Button>
+          </span>
+        )}
+      </header>
+      <dl class="node-figures">
+        <Figure label="Writes" value={plural(leads, 'partition')} />
+        <Figure label="In" value={byteRate(facts?.rates.bytesIn)} />
+        <Figure label="Out" value={byteRate(facts?.rates.bytesOut)} />
+      </dl>
+      <Disk disk={facts?.disk} label={isStateless ? 'Cache disk' : 'Disk'} />
+      <Facts
+        facts={[
+          ['Address', <Text value={doors.kafka ?? '–'} />],
+          ['Roles', role],
+          ...(rack === null ? [] : [['Rack', <Text value={rack} max={100} />] as const]),
+          ...(isAlone || isStateless ? [] : [['Replicas', <Behind {...{ copies, behind, behindBytes }} />] as const]),
+          ['Memory', bytes(facts?.memoryBytes)],
+          ['Running', facts ? `${duration(facts.uptimeSeconds * 1000)}, version ${facts.version}` : '–'],
+        ]}
+      />
+      {drain && <DrainProgress drain={drain} />}
+      {isAsking && <DrainDialog node={node} onClose={() => setAsking(false)} />}
+    </section>
+  )
+}
+
+function Figure({ label, value }: { readonly label: string; readonly value: string }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>{value}</dd>
+    </div>
+  )
+}
+
+function Behind({ copies, behind, behindBytes }: Pick<ClusterNode, 'copies' | 'behind' | 'behindBytes'>) {
+  return (
+    <>
+      {count(copies)}
+      {behind > 0 && (
+        <span class="toned tone-warning">
+          {' '}
+          ({count(behind)} behind{behindBytes > 0 && `, ${bytes(behindBytes)}`})
+        </span>
+      )}
+    </>
+  )
+}
+
+function Disk({ disk, label }: { readonly disk: NodeFacts['disk'] | undefined; readonly label: string }) {
+  const used = disk === undefined || disk.totalBytes === 0 ? 0 : 1 - disk.freeBytes / disk.totalBytes
+  const text = disk
+    ? `${bytes(disk.storedBytes)} of records, ${disk.full ? 'full' : `${bytes(disk.freeBytes)} free`}`
+    : 'not known'
+  const tone = disk?.full || used > 0.95 ? 'bad' : used > 0.85 ? 'warning' : 'info'
+  return (
+    <div class="node-disk">
+      <div class="row">
+        <span class="muted">{label}</span>
+        <span class="push">{text}</span>
+      </div>
+      <Meter value={used} tone={tone} label={`${label}: ${disk ? `${percent(used)} used` : text}`} />
+    </div>
+  )
+}
+
+function DrainDialog({ node: { id, leads }, onClose }: { readonly node: ClusterNode; readonly onClose: () => void }) {
+  const drain = async () => {
+    await post(drainPath(id), {}, { method: 'PUT' })
+    toast(`Node ${id} is draining`)
+  }
+  return (
+    <ConfirmDialog title={`Drain node ${id}?`} action="Drain node" onSubmit={drain} onClose={onClose}>
+      <p>
+        Node {id} hands the {plural(leads, 'partition')} that it writes to other nodes, and they copy its replicas.
+        Clients keep working.
+      </p>
+      <p class="muted">You can cancel the drain at any time. The node stays in the cluster until you remove it.</p>
+    </ConfirmDialog>
+  )
+}
+
+function DrainProgress({ drain }: { readonly drain: Drain }) {
+  const { node, state, leads, openSegments, segmentsToCopy, bytesToCopy, obstacles, removable } = drain
+  const { run, isBusy, problem } = useAction()
+  // The cluster knows only what is left, so progress counts from the most that this page has seen.
+  const most = useRef(0)
+  const left = openSegments + segmentsToCopy
+  most.current = Math.max(most.current, left)
+  const parts = [
+    leads > 0 && `${plural(leads, 'partition')} to hand over`,
+    openSegments > leads && `${plural(openSegments, 'open segment')} to roll`,
+    segmentsToCopy > 0 && `${plural(segmentsToCopy, 'segment')} (${bytes(bytesToCopy)}) to copy`,
+  ]
+  const text = removable
+    ? 'Drained. This command removes the node:'
+    : sentence(parts.filter(Boolean).join(', ') || 'finishing the drain')
+  const cancel = async () => {
+    await post(drainPath(node), {}, { method: 'DELETE' })
+    toast(`Node ${node} is active again`)
+  }
+  return (
+    <div class="node-drain">
+      <Meter
+        value={removable ? 1 : 1 - left / (most.current + 1)}
+        tone={removable ? 'good' : 'warning'}
+        label={`Drain: ${plural(left, 'segment')} left`}
+      />
+      <p role="status">{text}</p>
+      {removable && <CodeBlock code={`tidelog cluster remove ${node}`} />}
+      {obstacles.map(({ message, topics }) => (
+        <p class="toned tone-warning">
+          <Text value={sentence(`${message}${topics.length > 0 ? ` (${topics.slice(0, 3).join(', ')})` : ''}`)} />
+        </p>
+      ))}
+      <ProblemNotice problem={problem} />
+      {state === 'draining' && (
+        <div>
+          <Button small changes busy={isBusy} onClick={() => run(cancel)}>
+            Cancel the drain
+          </Button>
+        </div>
+      )}
+    </div>
+  )
+}

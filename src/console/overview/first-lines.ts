@@ -1,0 +1,68 @@
+/** Shell commands that send and read a first record through one listener. Secrets and files are left to variables of the shell. */
+import type { ClientListener } from '../../server/http/cluster/types.ts'
+
+export type Tool = 'tidelog' | 'kcat'
+
+export interface Client {
+  readonly listener: ClientListener
+  /** The host by which the browser reached this node. */
+  readonly pageHost: string
+  readonly user: string | null
+  /** How the command line is called here. */
+  readonly command: string
+}
+
+export interface FirstLines {
+  /** What the user must set first, with its meaning. */
+  readonly variables: readonly (readonly [name: string, meaning: string])[]
+  readonly produce: string
+  readonly consume: string
+}
+
+export const firstTopic = 'hello'
+
+const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
+
+/** Null for a listener that accepts only tokens. */
+export function firstLines(tool: Tool, { listener, pageHost, user, command }: Client): FirstLines | null {
+  const { tls, clientCertificate, mechanisms, port } = listener
+  const mechanism = passwordMechanisms.find(one => mechanisms.includes(one))
+  if (mechanisms.length > 0 && mechanism === undefined) return null
+  const variables: [string, string][] = []
+  const settings: string[] = []
+  const fromVariable = (setting: string, name: string, meaning: string) => {
+    variables.push([name, meaning])
+    settings.push(`${setting}=$${name}`)
+  }
+  if (tls || mechanism) settings.push(`security.protocol=${mechanism ? 'SASL_' : ''}${tls ? 'SSL' : 'PLAINTEXT'}`)
+  if (mechanism) {
+    settings.push(`sasl.mechanism=${mechanism}`)
+    // Any other name would need quoting, and differently for each tool.
+    if (user !== null && /^[\w.@-]+$/.test(user)) settings.push(`sasl.username=${user}`)
+    else fromVariable('sasl.username', 'KAFKA_USER', 'your user name')
+    fromVariable('sasl.password', 'KAFKA_PASSWORD', 'your password')
+  }
+  if (tls) fromVariable('ssl.ca.location', 'CA_FILE', 'the PEM file of the CA that signed the broker’s certificate')
+  if (clientCertificate) {
+    fromVariable('ssl.certificate.location', 'CERT_FILE', 'your client certificate')
+    fromVariable('ssl.key.location', 'KEY_FILE', 'its private key')
+  }
+  const host = listener.host ?? pageHost.replace(/^\[|\]$/g, '')
+  const address = quoted(`${host.includes(':') ? `[${host}]` : host}:${port}`)
+  const record = `echo 'the sea is calm tonight' |`
+  if (tool === 'kcat') {
+    const options = settings.map(setting => ` \\\n  -X "${setting}"`).join('')
+    const kcat = (action: string) => `kcat -b ${address} -t ${firstTopic} ${action}${options}`
+    return { variables, produce: `${record} ${kcat('-P')}`, consume: kcat('-C -e -q') }
+  }
+  const isPlain = settings.length === 0
+  const file = isPlain ? '' : `(umask 077; cat > client.properties) <<END\n${settings.join('\n')}\nEND\n`
+  const options = `${firstTopic} -b ${address}${isPlain ? '' : ' --client-config client.properties'}`
+  return {
+    variables,
+    produce: `${file}${record} ${command} produce ${options} --create`,
+    consume: `${command} consume ${options}`,
+  }
+}
+
+const quoted = (word: string) => (/^[\w.:-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)

@@ -1,0 +1,56 @@
+/** Health in words: one sentence, then each problem and each note. */
+import type { ComponentChildren } from 'preact'
+import type { Finding, HealthStatus } from '../../server/http/cluster/types.ts'
+import { sentence } from '../core/format.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Text } from '../ui/text.tsx'
+
+const looks = {
+  healthy: { tone: 'good', title: 'Healthy' },
+  degraded: { tone: 'warning', title: 'Degraded' },
+  failing: { tone: 'bad', title: 'Failing' },
+} as const
+
+export interface HealthProps {
+  readonly status: HealthStatus
+  readonly problems: readonly Finding[]
+  readonly notes: readonly Finding[]
+  /** Null for a user who may not describe the cluster. */
+  readonly nodeCount: number | null
+  readonly action?: ComponentChildren
+}
+
+export function HealthCard({ status, problems, notes, nodeCount, action }: HealthProps) {
+  const { tone, title } = looks[status]
+  return (
+    <section class={`health tone-${tone}`} aria-label="Health">
+      <span class="health-icon">
+        <Icon name={tone} />
+      </span>
+      <div class="health-text">
+        <div role="status">
+          <h2>{title}</h2>
+          <p class="muted">{summaryOf(status, nodeCount)}</p>
+        </div>
+        {problems.length + notes.length > 0 && (
+          <ul>
+            {[...problems, ...notes].map((finding, i) => (
+              <li class={i < problems.length ? undefined : 'muted'}>
+                <Text value={sentence(finding.message)} />
+              </li>
+            ))}
+          </ul>
+        )}
+      </div>
+      {action}
+    </section>
+  )
+}
+
+function summaryOf(status: HealthStatus, nodeCount: number | null): string {
+  if (status === 'failing') return 'Some records cannot be written or read.'
+  if (status === 'degraded') return 'Clients can write and read, but something needs attention.'
+  if (nodeCount === null) return 'Every partition that you may see has a leader and all its replicas.'
+  if (nodeCount === 1) return 'The broker is up and serves every partition.'
+  return `All ${nodeCount} nodes are up, and every partition has a leader and all its replicas.`
+}

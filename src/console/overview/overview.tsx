@@ -1,0 +1,60 @@
+/** The first screen: health, the last hour, the groups that lag most, and the latest events. */
+import type { Health } from '../../server/http/cluster/types.ts'
+import { Timeline } from '../chain/timeline.tsx'
+import { byteRate, count, plural, rate } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href } from '../core/router.ts'
+import { Page, Stat, Stats } from '../ui/page.tsx'
+import { Loaded } from '../ui/state.tsx'
+import { Charts, useHistory } from './charts.tsx'
+import { FirstRecord } from './first-record.tsx'
+import { HealthCard } from './health.tsx'
+
+export function OverviewScreen() {
+  const health = useApi<Health>('health', { everyMs: 3_000 })
+  return (
+    <Page title="Overview">
+      <Loaded from={health}>
+        {data => (
+          <>
+            <HealthCard
+              {...data}
+              nodeCount={data.nodes?.total ?? null}
+              action={
+                data.status !== 'healthy' && data.scope === 'cluster' && <a href={href(['cluster'])}>See the nodes</a>
+              }
+            />
+            {data.topics === 0 ? <FirstRecord /> : <Traffic {...data} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Traffic({ topics, partitions, nodes }: Health) {
+  const history = useHistory()
+  const current = history.data?.current
+  const note = current === null && 'not reported by every node'
+  return (
+    <>
+      <Stats>
+        <Stat label="Topics" value={count(topics)} note={plural(partitions, 'partition')} />
+        {nodes !== null && nodes.total > 1 && (
+          <Stat
+            label="Nodes up"
+            value={`${nodes.up} of ${nodes.total}`}
+            tone={nodes.up < nodes.total ? 'bad' : undefined}
+          />
+        )}
+        <Stat label="Records produced" value={rate(current?.recordsIn)} note={note} />
+        <Stat label="Bytes produced" value={byteRate(current?.bytesIn)} note={note} />
+        <Stat label="Bytes fetched" value={byteRate(current?.bytesOut)} note={note} />
+      </Stats>
+      <Loaded from={history}>{data => <Charts history={data} />}</Loaded>
+      <div class="columns">
+        <Timeline eventsMax={6} />
+      </div>
+    </>
+  )
+}

@@ -1,0 +1,112 @@
+/** A page of partitions with their newest segments, over one topic or many. */
+import type { PartitionView } from '../../../broker/gateway/leader-offsets.ts'
+import { isStored, type Segment } from '../../../chain/segment.ts'
+import { placeOf } from '../../../engine/api/segment-place.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { HttpProblem } from '../problem.ts'
+import type { ReadCall } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { parametersOf, selectTopics, wholeNumber } from './selection.ts'
+import type { Chain, ChainPartition, ChainSegment } from './types.ts'
+
+export const chainBounds = { limit: 24, limitMax: 200, segments: 40, segmentsMax: 1_000, pageSegmentsMax: 10_000 }
+
+interface Row {
+  readonly topic: string
+  readonly partition: PartitionStore
+}
+
+export async function describeChain(seen: Seen, { query }: ReadCall): Promise<Chain> {
+  const asked = parametersOf(query, ['topic', 'partition', 'match', 'limit', 'segments', 'after'])
+  const limit = wholeNumber('limit', asked.limit ?? String(chainBounds.limit), 1, chainBounds.limitMax)
+  const segments = wholeNumber('segments', asked.segments ?? String(chainBounds.segments), 1, chainBounds.segmentsMax)
+  const index = asked.partition === undefined ? null : wholeNumber('partition', asked.partition, 0, 2 ** 31 - 1)
+  const match = asked.match?.toLowerCase() ?? ''
+  const rows = selectTopics(seen, asked.topic)
+    .filter(({ name }) => name.toLowerCase().includes(match))
+    .flatMap(({ name: topic, partitions }) => partitions.map(partition => ({ topic, partition })))
+    .filter(({ partition }) => index === null || partition.index === index)
+  const from = firstAfter(rows, asked.after)
+  const page = rows.slice(from, from + limit)
+  const engine = seen.engine()
+  const openIds = page.map(({ partition }) => engine.node.metadata.partition(partition)?.chain.at(-1)?.id)
+  const views = await seen.see().partitions(page.map(({ partition }) => partition))
+  const segmentsMax = Math.min(segments, Math.floor(chainBounds.pageSegmentsMax / page.length))
+  const byLeader = Map.groupBy(rows, ({ partition }) => partition.leader)
+  return {
+    nodes: [...engine.node.metadata.nodes]
+      .sort(([a], [b]) => a - b)
+      .map(([id, { isUp: up, state }]) => ({ id, up, state, writes: byLeader.get(id)?.length ?? 0 })),
+    total: rows.length,
+    skipped: from,
+    partitions: page.flatMap((row, i) => {
+      // What the leader said before a roll is not about the segment that is open now.
+      const hasRolled = engine.node.metadata.partition(row.partition)?.chain.at(-1)?.id !== openIds[i]
+      return chainOf(engine, row, views[i] ?? row.partition, hasRolled, segmentsMax) ?? []
+    }),
+    previous: from === 0 ? null : cursorOf(rows[from - limit - 1]),
+    next: from + limit < rows.length ? cursorOf(page.at(-1)) : null,
+  }
+}
+
+const cursorOf = (row: Row | undefined) => (row === undefined ? '' : `${row.topic}/${row.partition.index}`)
+
+function firstAfter(rows: readonly Row[], after: string | undefined): number {
+  if (after === undefined || after === '') return 0
+  const [, name, index] = /^([^/]+)\/(\d{1,10})$/.exec(after) ?? []
+  if (name === undefined) throw new HttpProblem('BAD_REQUEST', 'after is not valid', 'pass the value of `next`')
+  const found = rows.findIndex(
+    ({ topic, partition }) => topic > name || (topic === name && partition.index > Number(index)),
+  )
+  return found < 0 ? rows.length : found
+}
+
+/** Null if the topic was deleted meanwhile. */
+function chainOf(
+  engine: Engine,
+  { topic, partition }: Row,
+  view: PartitionView,
+  hasRolled: boolean,
+  segmentsMax: number,
+): ChainPartition | null {
+  const record = engine.node.metadata.partition(partition)
+  if (record === null) return null
+  const { leader, redundancy } = partition
+  const isOfLeader = view !== partition || leader === engine.nodeId
+  const openBytes = ({ replicas }: Segment) => {
+    const isKnown = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
+    return isKnown ? ((hasRolled ? partition : view).segments().at(-1)?.bytes ?? null) : null
+  }
+  // The newest sealed segment outlives the log start, for its producer state.
+  const retained = record.chain.filter(({ end }) => end === null || end > record.logStartOffset)
+  const older = retained.slice(0, -segmentsMax)
+  return {
+    topic,
+    partition: partition.index,
+    leader: leader < 0 ? null : leader,
+    start: record.logStartOffset,
+    end: isOfLeader ? Math.max(view.highWatermark, retained.at(-1)?.base ?? 0) : null,
+    replicationFactor: redundancy.wanted,
+    inSyncReplicas: redundancy.inSync,
+    older: { segments: older.length, bytes: older.reduce((sum, { bytes }) => sum + bytes, 0) },
+    segments: retained
+      .slice(-segmentsMax)
+      .map(segment => segmentOf(engine, segment, segment.end === null ? openBytes(segment) : segment.bytes)),
+  }
+}
+
+function segmentOf({ node }: Engine, segment: Segment, bytes: number | null): ChainSegment {
+  const { id, base, end, state, writer, writeEpoch: epoch, createdAtMs, sealReason, complete } = segment
+  const replicas = segment.replicas
+    .filter(
+      ({ nodeId, diskId }) =>
+        (complete?.includes(nodeId) ?? true) && node.metadata.nodes.get(nodeId)?.diskId === diskId,
+    )
+    .map(({ nodeId }) => nodeId)
+    .sort((a, b) => a - b)
+  // The store has a diskless segment from its first record on, in the journal. A disk has only a cache of it.
+  const place = isStored(segment) ? 'store' : placeOf(segment)
+  const reason = sealReason === 'none' ? null : sealReason
+  return { id, base, end, bytes, state, writer, epoch, createdAtMs, sealReason: reason, place, replicas }
+}

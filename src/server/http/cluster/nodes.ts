@@ -1,0 +1,48 @@
+/** What only each node knows of itself, and the drain of a node. */
+import type { NodeId } from '../../../base/ids.ts'
+import { nodeFactsApi } from '../../../broker/activity/messages.ts'
+import { changeNode } from '../../../broker/admin/node-departures.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import { HttpProblem, type ProblemCode } from '../problem.ts'
+import type { ReadCall } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { objectIn } from '../writes/fields.ts'
+import { type Reply, refusedReply, type WriteCall } from '../writes/route.ts'
+import { ratesOf } from './overview.ts'
+import { parametersOf, wholeNumber } from './selection.ts'
+import type { DrainChange, Nodes } from './types.ts'
+
+export async function describeNodes({ broker, engine }: Seen, { query }: ReadCall): Promise<Nodes> {
+  parametersOf(query, [])
+  const replies = await broker().activity.askAll(nodeFactsApi, {})
+  const nodes = Array.from(replies, ([id, reply]) => {
+    if (reply === null) return { id, facts: null }
+    const { version, uptimeMs, memoryBytes, current } = reply
+    const { isFull: full, ...disk } = reply.disk
+    const uptimeSeconds = Math.round(uptimeMs / 1000)
+    return { id, facts: { version, uptimeSeconds, memoryBytes, disk: { ...disk, full }, rates: ratesOf(current) } }
+  })
+  return { stateless: engine().node.metadata.isStateless, nodes }
+}
+
+const refusals: Partial<Readonly<Record<KafkaErrorName, readonly [ProblemCode, hint: string]>>> = {
+  CLUSTER_AUTHORIZATION_FAILED: ['NOT_ALLOWED', 'it needs an ACL that allows ALTER on the cluster'],
+  BROKER_ID_NOT_REGISTERED: ['UNKNOWN_NODE', '/api/v1/cluster lists the nodes'],
+  INVALID_REQUEST: ['CONFLICT', 'see docs/cluster.md'],
+}
+
+export async function changeDrain(action: 'drain' | 'undrain', { gateway, params, body }: WriteCall): Promise<Reply> {
+  objectIn(body ?? {}, 'the body', [])
+  const nodeId = wholeNumber('the node id', params['id'] ?? '', 0, 2 ** 31 - 1) as NodeId
+  const result = await gateway.withContext(action, context => changeNode(context, { nodeId, action }))
+  const { error } = result
+  if (error === 'NONE') {
+    const changed = 'isChanged' in result && result.isChanged
+    const change: DrainChange = { node: nodeId, state: action === 'drain' ? 'draining' : 'active', changed }
+    return { status: 200, body: change, logged: { changed } }
+  }
+  const message = result.message ?? error
+  const refusal = refusals[error]
+  if (refusal === undefined) return refusedReply({ error, message })
+  throw new HttpProblem(refusal[0], message, refusal[1])
+}

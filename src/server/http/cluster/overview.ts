@@ -1,0 +1,106 @@
+/** What the overview shows: health and the last hour of what the caller may see, and how clients connect. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { accessRules } from '../../../broker/access/api-permissions.ts'
+import { clusterHistory } from '../../../broker/activity/history.ts'
+import { type Point, slotMs } from '../../../broker/activity/ring.ts'
+import { type ClusterProblem, metadataBehind, statusOf } from '../../../engine/api/cluster-findings.ts'
+import type { Topic, Traffic } from '../../../engine/api/storage.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { viewCluster, viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
+import { packageFolder } from '../../../platform/version.ts'
+import type { ReadCall } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { maySeeCluster, parametersOf, selectTopics } from './selection.ts'
+import type { Health, History, Listeners, Rates } from './types.ts'
+
+/** So many topics and partitions may be named in the messages. */
+const namedMax = 3
+
+export async function describeHealth(seen: Seen, { query }: ReadCall): Promise<Health> {
+  parametersOf(query, [])
+  const { see, engine } = seen
+  const own = selectTopics(seen, undefined)
+  const counts = { topics: own.length, partitions: own.reduce((sum, { partitions }) => sum + partitions.length, 0) }
+  if (!maySeeCluster(seen)) {
+    const problems = await problemsOfTopics(engine(), own)
+    return { status: statusOf(problems), scope: 'topics', problems, notes: [], nodes: null, ...counts }
+  }
+  const [{ status, problems, notes, nodes }, ofQueues] = await Promise.all([
+    viewCurrentCluster(engine(), () => see().topics(), namedMax),
+    see().queueNotes(),
+  ])
+  const up = nodes.filter(({ isUp }) => isUp).length
+  return {
+    status,
+    scope: 'cluster',
+    problems,
+    notes: [...notes, ...ofQueues],
+    nodes: { total: nodes.length, up },
+    ...counts,
+  }
+}
+
+/** These follow from the given topics alone, or say that the report may be old. */
+const ofPartitions: ReadonlySet<ClusterProblem['code']> = new Set([
+  'NO_QUORUM',
+  'RECORDS_LOST',
+  'NO_LEADER',
+  'RECORDS_OFFLINE',
+  'TOO_FEW_IN_SYNC',
+])
+
+async function problemsOfTopics(engine: Engine, topics: readonly Topic[]): Promise<ClusterProblem[]> {
+  const { corruption } = await engine.health.askNodes()
+  const isCurrent = engine.quorum().leaderId < 0 || (await engine.catchUp())
+  const names = new Set(topics.map(({ name }) => name))
+  const segments = corruption.segments.filter(({ topic }) => names.has(topic))
+  const view = viewCluster(engine, topics, namedMax, { segments, silent: [] })
+  const problems = view.problems.filter(({ code }) => ofPartitions.has(code) || code.endsWith('_CORRUPT'))
+  const { underReplicated: count } = view.partitions
+  const message = `${count === 1 ? '1 partition has' : `${count} partitions have`} fewer replicas than wanted`
+  if (count > 0) problems.push({ code: 'COPIES_MISSING', message })
+  return isCurrent ? problems : [...problems, metadataBehind(engine.nodeId)]
+}
+
+export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<History> {
+  const { topic } = parametersOf(query, ['topic'])
+  const topics = selectTopics(seen, topic)
+  const [engine, gateway] = [seen.engine(), seen.gateway()]
+  // The totals include deleted topics, of which ACLs may have hidden some.
+  const seesAll =
+    topic === undefined && maySeeCluster(seen) && topics.length === engine.topics().filter(one => !one.internal).length
+  const { fromMs, points, missing, current } = await clusterHistory(seen.broker().activity, {
+    nodes: engine.nodes(),
+    nowMs: (engine.clusterClock ?? seen.clock).nowMs(),
+    topicIds: seesAll ? null : topics.map(({ id }) => id),
+    maySeeGroup: groupId => gateway.refusal(accessRules.describeGroups, groupId) === null,
+  })
+  const isRecorded = topic === undefined || topics[0]?.internal === false
+  const series = (name: keyof Point) =>
+    points.map(point => (Number.isNaN(point[name]) || !isRecorded ? null : rounded(point[name])))
+  return {
+    fromMs,
+    stepMs: slotMs,
+    recordsIn: series('recordsIn'),
+    bytesIn: series('bytesIn'),
+    bytesOut: series('bytesOut'),
+    lag: series('lag'),
+    missing: missing.map(({ nodeId: node, ...range }) => ({ node, ...range })),
+    current: current === null ? null : ratesOf(current),
+  }
+}
+
+export async function describeListeners({ clientSettings }: Seen, { query }: ReadCall): Promise<Listeners> {
+  parametersOf(query, [])
+  const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
+  return { command, createsTopics: false, listeners: [], ...clientSettings?.() }
+}
+
+export const ratesOf = ({ recordsIn, bytesIn, bytesOut }: Traffic): Rates => ({
+  recordsIn: rounded(recordsIn),
+  bytesIn: rounded(bytesIn),
+  bytesOut: rounded(bytesOut),
+})
+
+const rounded = (value: number) => (value >= 100 ? Math.round(value) : Math.round(value * 100) / 100)

@@ -1,0 +1,62 @@
+/** What the object store costs in a month at the present load, calculated as `tidelog store cost` does. */
+import type { TopicId } from '../../../base/ids.ts'
+import { storeUseApi } from '../../../broker/activity/messages.ts'
+import { amazonsReplicationPrices, type Load, monthlyCost } from '../../../config/monthly-cost.ts'
+import type { Topic } from '../../../engine/api/storage.ts'
+import type { ReadCall } from '../read-route.ts'
+import { breathe, type Seen } from '../subject.ts'
+import { parametersOf } from './selection.ts'
+import type { StoreCost } from './types.ts'
+
+export const costliestMax = 10
+
+type RequestRates = Record<keyof Load['requestsPerSecond'], number>
+
+const noRequests = (): RequestRates => ({ put: 0, get: 0, list: 0 })
+
+export async function describeStoreCost({ broker, engine, see }: Seen, { query }: ReadCall): Promise<StoreCost> {
+  parametersOf(query, [])
+  const { archive } = engine()
+  if (archive === null) return { cost: null }
+  const replies = await broker().activity.askAll(storeUseApi, {})
+  const counted = [...replies.values()].filter(reply => reply !== null)
+  const ofAll = noRequests()
+  const ofTopics = new Map<TopicId, RequestRates>()
+  for (const { uptimeMs, requests, topicRequests } of counted) {
+    const add = (rates: RequestRates, operation: string, count: number) => {
+      if (operation in rates) rates[operation as keyof RequestRates] += count / Math.max(uptimeMs / 1000, 1)
+      return rates
+    }
+    for (const { operation, count } of requests) add(ofAll, operation, count)
+    for (const { operation, topicId, count } of topicRequests)
+      ofTopics.set(topicId, add(ofTopics.get(topicId) ?? noRequests(), operation, count))
+  }
+  const bytes = new Map<TopicId, number>()
+  for (const { id, partitions } of engine().topics()) {
+    const archived = partitions.reduce((sum, partition) => sum + archive.shareOf(partition).archivedBytes, 0)
+    if (bytes.set(id, archived).size % 100 === 0) await breathe()
+  }
+  const { storePrices } = see()
+  const costOf = (storedBytes: number, requestsPerSecond: RequestRates) =>
+    monthlyCost({ producedBytesPerSecond: 0, storedBytes, requestsPerSecond }, storePrices, amazonsReplicationPrices)
+      .store
+  const ofTopic = ({ id, name }: Topic) => {
+    const { storage, dollars } = costOf(bytes.get(id) ?? 0, ofTopics.get(id) ?? noRequests())
+    return { name, bytes: storage.bytes, dollars }
+  }
+  const topics = see()
+    .topics()
+    .map(ofTopic)
+    .filter(topic => topic.bytes + topic.dollars > 0)
+  return {
+    cost: {
+      measuredSeconds: counted.length === 0 ? 0 : Math.round(Math.min(...counted.map(one => one.uptimeMs)) / 1000),
+      uncountedNodes: [...replies].flatMap(([id, reply]) => (reply === null ? id : [])),
+      ...costOf(
+        [...bytes.values()].reduce((sum, one) => sum + one, 0),
+        ofAll,
+      ),
+      topics: topics.sort((a, b) => b.dollars - a.dollars).slice(0, costliestMax),
+    },
+  }
+}

@@ -1,0 +1,43 @@
+/** What happened to the caller's topics and, for a caller who may describe the cluster, to the nodes. */
+import { chainEvents } from '../../../broker/activity/chain-events.ts'
+import { nodeEventsApi } from '../../../broker/activity/messages.ts'
+import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
+import { inTurns } from '../../../io/steps.ts'
+import type { ReadCall } from '../read-route.ts'
+import type { Seen } from '../subject.ts'
+import { maySeeCluster, parametersOf, selectTopics } from './selection.ts'
+import type { Timeline, TimelineEvent } from './types.ts'
+
+/** Of each kind, so that frequent rolls do not push a failover out. */
+export const eventsOfKindMax = 30
+
+export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise<Timeline> {
+  const { topic } = parametersOf(query, ['topic'])
+  const { metadata } = seen.engine().node
+  const topics = selectTopics(seen, topic).flatMap(({ id }) => metadata.topics.get(id) ?? [])
+  const [seals, ofNodes] = await Promise.all([
+    inTurns(seen.clock, chainEvents(topics)),
+    maySeeCluster(seen) ? nodeEvents(seen) : [],
+  ])
+  const events: TimelineEvent[] = [
+    ...ofNodes.map(({ kind, atMs, nodeId: node }) => ({ kind, atMs: Math.round(atMs), node })),
+    ...seals.map(({ to, topics, ...seal }) => ({
+      ...seal,
+      to: [...to].sort((a, b) => a - b),
+      topics: [...topics].sort().slice(0, 3),
+      topicCount: topics.size,
+    })),
+  ]
+  const newest = [...Map.groupBy(events, ({ kind }) => kind).values()].flatMap(ofKind => ofKind.slice(-eventsOfKindMax))
+  return { events: newest.sort((a, b) => a.atMs - b.atMs).reverse() }
+}
+
+async function nodeEvents({ broker }: Seen): Promise<NodeEvent[]> {
+  const replies = await broker().activity.askAll(nodeEventsApi, {})
+  // A later release may know more kinds.
+  const isKnown = (event: { readonly kind: string }): event is NodeEvent =>
+    nodeEventKinds.some(kind => kind === event.kind)
+  return mergeEvents(
+    Array.from(replies.values(), reply => (reply?.events ?? []).flatMap(one => (isKnown(one) ? one : []))),
+  )
+}
