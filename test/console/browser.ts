@@ -155,8 +155,13 @@ export class ConsoleTab implements AsyncDisposable {
   async #shoot(name: string): Promise<void> {
     const folder = process.env['SHOTS']
     if (!folder) return
-    const fullPage = (await this.page.locator('dialog[open]').count()) === 0
-    await this.page.screenshot({ path: join(folder, `${name}.png`), fullPage, caret: 'initial' })
+    const { page } = this
+    const size = page.viewportSize() ?? wide
+    // A window as high as the page keeps the navigation where a user would see it.
+    const pageHeight = 'document.querySelector("dialog[open]") ? innerHeight : document.documentElement.scrollHeight'
+    await page.setViewportSize({ ...size, height: Math.min(await page.evaluate<number>(pageHeight), 2_400) })
+    await page.screenshot({ path: join(folder, `${name}.png`), caret: 'initial' })
+    await page.setViewportSize(size)
   }
 }
 

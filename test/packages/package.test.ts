@@ -39,17 +39,26 @@ const offerHttp2 = `
     })
     asked.end()
   })`
+/** The console's page and script, which the broker finds in the installed package. */
+const askConsole = `
+  for (const path of ['/', '/console/console.js']) {
+    const response = await fetch('http://' + broker.http + path, { headers: { accept: 'text/html' } })
+    const isText = response.headers.get('content-type').startsWith('text/')
+    if ((await response.text()) === '' || !response.ok || !isText) console.log('no console at', path)
+  }`
 const programs = {
   'import.mjs': `import { request } from 'node:http'
     import { startBroker } from 'tidelog'
     const broker = await startBroker({ http: true, text: true })
     ${offerHttp2}
+    ${askConsole}
     ${useCodecs}
     await broker.close()`,
   'require.cjs': `const { startBroker } = require('tidelog')
     if (typeof require('tidelog/testing').startCluster !== 'function') throw new Error('no startCluster')
     if (typeof require('tidelog/queue').connect !== 'function') throw new Error('no connect')
-    startBroker().then(async broker => { ${useCodecs}
+    startBroker({ http: true }).then(async broker => { ${askConsole}
+      ${useCodecs}
       await broker.close() })`,
 }
 /** The official packages; each installs its program for this machine. */

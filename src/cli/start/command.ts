@@ -15,7 +15,7 @@ import { addressText } from '../../platform/sockets/address.ts'
 import type { Logger } from '../../server/logging/log.ts'
 import type { Doors } from '../../server/open-listeners.ts'
 import { isInImage, isSupervised } from '../../server/settings/environment.ts'
-import { readSettings } from '../../server/settings/settings.ts'
+import { readSettings, type Settings } from '../../server/settings/settings.ts'
 import { settingsOfShard, shardPlaceIn } from '../../server/settings/shards.ts'
 import type { Reopening } from '../../server/stateless.ts'
 import { tellMachine } from '../shards/refusal.ts'
@@ -71,6 +71,8 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
         const opening = Server.open({ settings, log, onFatal, signal, reopening })
         await using server = await watchStart(opening, stopped, nodeClock, () => giveUpStart(log))
         process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
+        const url = consoleUrl(server.doors, settings)
+        if (url !== null) log.info({ component: 'http' }, `the console is at ${url}`)
         keepCompiled()
         await Promise.race([stopped, discarded.promise])
         if (!over.signal.aborted) {
@@ -98,6 +100,13 @@ function doorsText(doors: Doors): string {
   return Object.entries({ ...first, ...Object.fromEntries(more) })
     .flatMap(([name, address]) => (address === null ? [] : [`${name}=${addressText(address)}`]))
     .join(' ')
+}
+
+function consoleUrl({ http }: Doors, settings: Settings): string | null {
+  if (http === null || settings.console === 'off') return null
+  // A browser cannot open the address that stands for all interfaces.
+  const host = ['0.0.0.0', '::'].includes(http.host) ? (settings.advertise?.host ?? 'localhost') : http.host
+  return `${settings.tls === null ? 'http' : 'https'}://${addressText({ host, port: http.port })}/`
 }
 
 /** The compiled sources are saved when everything is loaded, for a faster next start: a killed process saves nothing. */
