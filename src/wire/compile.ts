@@ -3,9 +3,7 @@
  * made at first use and kept. Which fields a version has, whether lengths are compact, what null means: all of that is
  * decided here, once, so that what runs per request only reads and writes.
  */
-import type { TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import type { Rope } from '../base/rope.ts'
 import {
   type Body,
   type Draft,
@@ -78,76 +76,35 @@ function compile(message: Message, version: number): Codec {
 // Reading
 
 function readerOf(type: TypeNode, target: Target): Read {
-  switch (type.kind) {
-    case 'bool':
-      return from => from.bool()
-    case 'int8':
-      return from => from.int8()
-    case 'int16':
-      return from => from.int16()
-    case 'uint16':
-      return from => from.uint16()
-    case 'int32':
-      return from => from.int32()
-    case 'uint32':
-      return from => from.uint32()
-    case 'int64':
-      return from => from.int64()
-    case 'int64Saturating':
-      return from => from.int64Saturating()
-    case 'float64':
-      return from => from.float64()
-    case 'uuid':
-      return from => from.uuid()
-    case 'string':
-      return sizedReader(type, target, target.flexible ? lengthCompact : length16, (from, length) =>
-        from.string(length),
-      )
-    case 'bytes':
-      return sizedReader(type, target, length32Of(target), (from, length) => from.bytes(length))
-    case 'records':
-      return sizedReader(type, target, length32Of(target), (from, length) => from.rope(length))
-    case 'array':
-      return arrayReader(type, target)
-    case 'struct':
-      return target.version < type.nullableSince ? structReader(type, target) : nullableStructReader(type, target)
+  const code = new Code()
+  const value = readInto(code, type, target)
+  return code.toFunction('from', `return ${value}`)
+}
+
+/** Adds the statements that read a value; returns the variable that has it. */
+function readInto(code: Code, type: TypeNode, target: Target): string {
+  if (type.kind === 'struct') {
+    const read = target.version < type.nullableSince ? structReader(type, target) : nullableStructReader(type, target)
+    return code.variable(`${code.outside(read)}(from)`)
   }
+  if (!('nullableSince' in type)) return code.variable(`from.${type.kind}()`)
+  const prefix = target.flexible ? 'lengthCompact' : type.kind === 'string' ? 'length16' : 'length32'
+  const length = code.variable(`from.${prefix}()`)
+  const value = code.variable('null')
+  code.add(`if (${length} >= 0) {`)
+  if (type.kind === 'array') {
+    const elementBytesMin = bytesMin(type.element, target)
+    invariant(elementBytesMin > 0, 'an array element takes bytes, or a count alone would allocate')
+    code.add(`from.claimElements(${length}, ${elementBytesMin}); ${value} = []`)
+    code.add(`while (${value}.length < ${length}) {`)
+    code.add(`${value}.push(${readInto(code, type.element, target)}) }`)
+  } else code.add(`${value} = from.${type.kind === 'records' ? 'rope' : type.kind}(${length})`)
+  code.add(target.version >= type.nullableSince ? '}' : `} else ${code.outside(refuseNull)}('${type.kind}')`)
+  return value
 }
 
-const length16: Read<number> = from => from.length16()
-const length32: Read<number> = from => from.length32()
-const lengthCompact: Read<number> = from => from.lengthCompact()
-
-function length32Of(target: Target): Read<number> {
-  return target.flexible ? lengthCompact : length32
-}
-
-/** Reads a length, then that many bytes (or elements): null where the length is -1 and null is allowed. */
-function sizedReader(
-  type: TypeNode & { readonly nullableSince: number },
-  target: Target,
-  readLength: Read<number>,
-  read: (from: WireReader, length: number) => unknown,
-): Read {
-  const nullable = target.version >= type.nullableSince
-  return from => {
-    const length = readLength(from)
-    if (length >= 0) return read(from, length)
-    if (!nullable) throw new ProtocolError(`null where a value of type ${type.kind} must be`)
-    return null
-  }
-}
-
-function arrayReader(type: TypeNode & { readonly kind: 'array' }, target: Target): Read {
-  const readElement = readerOf(type.element, target)
-  const elementBytesMin = bytesMin(type.element, target)
-  invariant(elementBytesMin > 0, 'an array element takes bytes, or a count alone would allocate')
-  return sizedReader(type, target, length32Of(target), (from, count) => {
-    from.claimElements(count, elementBytesMin)
-    const elements: unknown[] = []
-    for (let i = 0; i < count; i++) elements.push(readElement(from))
-    return elements
-  })
+function refuseNull(kind: string): never {
+  throw new ProtocolError(`null where a value of type ${kind} must be`)
 }
 
 /**
@@ -155,18 +112,15 @@ function arrayReader(type: TypeNode & { readonly kind: 'array' }, target: Target
  * structs of a table have one shape.
  */
 function structReader(struct: StructNode, target: Target, isWhole = true): Read {
-  const readTagged = target.flexible && isWhole ? taggedReader(struct, target) : null
+  const code = new Code()
   const members = struct.fields.map(
-    (field, i) => `${field.name}: ${isInPlace(field, target) ? `f${i}(from)` : `f${i}`}`,
+    field =>
+      `${field.name}: ${isInPlace(field, target) ? readInto(code, field.type, target) : code.outside(field.default)}`,
   )
-  const values = struct.fields.map(field => (isInPlace(field, target) ? readerOf(field.type, target) : field.default))
-  const read = generate<Read<StructValue>>(values, `from => ({ ${members.join(', ')} })`)
-  if (readTagged === null) return read
-  return from => {
-    const value = read(from)
-    readTagged(from, value)
-    return value
-  }
+  const value = code.variable(`{ ${members.join(', ')} }`)
+  if (target.flexible && isWhole)
+    code.add(`if (!from.skipsZero()) ${code.outside(taggedReader(struct, target))}(from, ${value})`)
+  return code.toFunction('from', `return ${value}`)
 }
 
 /** A struct that may be null has a byte before it: negative for null. */
@@ -180,12 +134,33 @@ function isInPlace(field: Field, target: Target): boolean {
 }
 
 /**
- * A function from its text, in which `f0`, `f1` … stand for `values`. Reading a struct with a loop over its fields takes three
- * and a half times as long (`bench/codec.ts`: Fetch with 100 partitions, 17 µs against 5). The text is made of field names
- * from our own tables and nothing else.
+ * The text of a function. Each struct has code of its own that calls the reader or writer directly: V8 cannot optimize a loop or a closure
+ * that all structs share (`bench/codec.ts`). The text is made of names from our own tables and nothing else.
  */
-function generate<F>(values: readonly unknown[], text: string): F {
-  return new Function(...values.map((_, i) => `f${i}`), `'use strict'; return ${text}`)(...values) as F
+class Code {
+  readonly #statements: string[] = []
+  readonly #outside: unknown[] = []
+
+  add(statement: string): void {
+    this.#statements.push(statement)
+  }
+
+  /** Declares a variable with that value; returns its name. */
+  variable(expression: string): string {
+    const name = `v${this.#statements.length}`
+    this.add(`let ${name} = ${expression}`)
+    return name
+  }
+
+  /** The name by which the text refers to a value. */
+  outside(value: unknown): string {
+    return `f${this.#outside.push(value) - 1}`
+  }
+
+  toFunction<F>(parameters: string, last = ''): F {
+    const text = `'use strict'; return (${parameters}) => { ${this.#statements.join(';\n')}; ${last} }`
+    return new Function(...this.#outside.map((_, i) => `f${i}`), text)(...this.#outside) as F
+  }
 }
 
 function taggedReader(struct: StructNode, target: Target): (from: WireReader, value: StructValue) => void {
@@ -237,89 +212,60 @@ function bytesMin(type: TypeNode, target: Target): number {
 // Writing
 
 function writerOf(type: TypeNode, target: Target): Write {
-  return writers(type, target) as Write
+  const code = new Code()
+  writeFrom(code, type, target, 'value')
+  return code.toFunction('to, value')
 }
 
-function writers(type: TypeNode, target: Target) {
-  const compact = target.flexible
-  switch (type.kind) {
-    case 'bool':
-      return (to: WireWriter, value: boolean) => to.bool(value)
-    case 'int8':
-      return (to: WireWriter, value: number) => to.int8(value)
-    case 'int16':
-      return (to: WireWriter, value: number) => to.int16(value)
-    case 'uint16':
-      return (to: WireWriter, value: number) => to.uint16(value)
-    case 'int32':
-      return (to: WireWriter, value: number) => to.int32(value)
-    case 'uint32':
-      return (to: WireWriter, value: number) => to.uint32(value)
-    case 'int64':
-      return (to: WireWriter, value: number) => to.int64(value)
-    case 'int64Saturating':
-      return (to: WireWriter, value: number) => to.int64Saturating(value)
-    case 'float64':
-      return (to: WireWriter, value: number) => to.float64(value)
-    case 'uuid':
-      return (to: WireWriter, value: TopicId) => to.uuid(value)
-    case 'string':
-      return nullChecked(type, target, (to: WireWriter, value: string | null) => to.string(value, compact))
-    case 'bytes':
-      return nullChecked(type, target, (to: WireWriter, value: Buffer | null) => {
-        to.length32(value === null ? -1 : value.length, compact)
-        if (value !== null) to.bytes(value)
-      })
-    case 'records':
-      return nullChecked(type, target, (to: WireWriter, value: Rope | null) => {
-        to.length32(value === null ? -1 : value.length, compact)
-        if (value !== null) to.rope(value)
-      })
-    case 'array':
-      return nullChecked(type, target, arrayWriter(writerOf(type.element, target), compact))
-    case 'struct':
-      return target.version < type.nullableSince ? structWriter(type, target) : nullableStructWriter(type, target)
+/** Adds the statements that write the variable `value`. */
+function writeFrom(code: Code, type: TypeNode, target: Target, value: string): void {
+  if (type.kind === 'struct') {
+    const write = target.version < type.nullableSince ? structWriter(type, target) : nullableStructWriter(type, target)
+    code.add(`${code.outside(write)}(to, ${value})`)
+    return
   }
-}
-
-function nullChecked<T>(
-  type: TypeNode & { readonly nullableSince: number },
-  target: Target,
-  write: Write<T | null>,
-): Write<T | null> {
-  if (target.version >= type.nullableSince) return write
-  return (to, value) => {
-    invariant(value !== null, 'null is written only where the version allows it')
-    write(to, value)
+  if (!('nullableSince' in type)) {
+    code.add(`to.${type.kind}(${value})`)
+    return
   }
-}
-
-function arrayWriter(writeElement: Write, compact: boolean): Write<readonly unknown[] | null> {
-  return (to, elements) => {
-    to.length32(elements === null ? -1 : elements.length, compact)
-    if (elements === null) return
-    for (const element of elements) writeElement(to, element)
+  const { version, flexible } = target
+  if (version < type.nullableSince)
+    code.add(
+      `if (${value} === null) ${code.outside(invariant)}(false, 'null is written only where the version allows it')`,
+    )
+  if (type.kind === 'string') {
+    code.add(`to.string(${value}, ${flexible})`)
+    return
   }
+  code.add(`if (${value} === null) to.length32(-1, ${flexible}); else { to.length32(${value}.length, ${flexible})`)
+  if (type.kind === 'array') {
+    code.add(`for (const ${value}e of ${value}) {`)
+    writeFrom(code, type.element, target, `${value}e`)
+    code.add('}')
+  } else code.add(`to.${type.kind === 'records' ? 'rope' : 'bytes'}(${value})`)
+  code.add('}')
 }
 
 type StructValue = { readonly [name: string]: unknown }
 
 function structWriter(struct: StructNode, target: Target, isWhole = true): Write<StructValue> {
-  const present = struct.fields.filter(field => isInPlace(field, target))
-  const steps = present.map((field, i) => `f${i}(to, value.${field.name})`)
-  const write = generate<Write<StructValue>>(
-    present.map(field => fieldWriter(field, target)),
-    `(to, value) => { ${steps.join('; ')} }`,
-  )
-  const lost = struct.fields.filter(field => field.essential && !hasField(field, target.version))
-  const writeTagged = target.flexible && isWhole ? taggedWriter(struct, target) : null
-  return (to, value) => {
-    for (const field of lost) {
-      invariant(isDefault(field, value[field.name]), 'a field that matters is written only into versions that have it')
-    }
-    write(to, value)
-    if (writeTagged !== null) writeTagged(to, value)
+  const code = new Code()
+  for (const field of struct.fields.filter(one => one.essential && !hasField(one, target.version))) {
+    const check = (value: unknown) =>
+      invariant(isDefault(field, value), 'a field that matters is written only into versions that have it')
+    code.add(`if (value.${field.name} !== undefined) ${code.outside(check)}(value.${field.name})`)
   }
+  for (const field of struct.fields.filter(one => isInPlace(one, target))) {
+    const value = code.variable(`value.${field.name}`)
+    code.add(`if (${value} === undefined) ${value} = ${code.outside(field.default)}`)
+    writeFrom(code, field.type, target, value)
+  }
+  if (target.flexible && isWhole) {
+    const given = taggedFields(struct, target).map(({ name }) => `value.${name} !== undefined`)
+    const writeTagged = code.outside(taggedWriter(struct, target))
+    code.add(`if (${given.join(' || ') || 'false'}) ${writeTagged}(to, value); else to.uvarint(0)`)
+  }
+  return code.toFunction('to, value')
 }
 
 /**
@@ -359,18 +305,10 @@ function nullableStructWriter(struct: StructNode, target: Target): Write<StructV
   }
 }
 
-function fieldWriter(field: Field, target: Target): Write {
-  const write = writerOf(field.type, target)
-  return (to, value) => write(to, value === undefined ? field.default : value)
-}
-
 function taggedWriter(struct: StructNode, target: Target): Write<StructValue> {
   const fields = taggedFields(struct, target).map(field => ({ field, write: writerOf(field.type, target) }))
-  const absent = fields.map(({ field }) => `value.${field.name} === undefined`)
-  // Nearly always true, and then nothing more is to be asked.
-  const leftOut = generate<(value: StructValue) => boolean>([], `value => ${absent.join(' && ') || 'true'}`)
   return (to, value) => {
-    const given = leftOut(value) ? [] : fields.filter(({ field }) => !isDefault(field, value[field.name]))
+    const given = fields.filter(({ field }) => !isDefault(field, value[field.name]))
     to.uvarint(given.length)
     for (const { field, write } of given) {
       to.uvarint(field.tag)

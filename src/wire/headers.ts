@@ -36,7 +36,8 @@ export const requestPrefixBytes = 8
 /** Who asks for what: all that may be read of a request whose API or version is not known. */
 export function peekRequest(frame: Rope): RequestPrefix {
   if (frame.length < requestPrefixBytes) throw new ProtocolError('a request is shorter than its header')
-  const prefix = peekRope(frame, 0, requestPrefixBytes)
+  const first = frame.chunks[0] as Buffer
+  const prefix = first.length >= requestPrefixBytes ? first : peekRope(frame, 0, requestPrefixBytes)
   return {
     apiKey: prefix.readInt16BE(0),
     apiVersion: prefix.readInt16BE(2),

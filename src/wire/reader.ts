@@ -5,9 +5,9 @@
  * Numbers that lie within a chunk, which is nearly all of them, are read in place; one that spans chunks is gathered first.
  */
 import type { TopicId } from '../base/ids.ts'
-import { noTopicId } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
+import { latin1Of, uuidOf } from './recent-strings.ts'
 
 /** Kafka's bound for any string. */
 export const stringBytesMax = 0x7fff
@@ -104,9 +104,7 @@ export class WireReader {
   }
 
   uuid(): TopicId {
-    const bytes = this.#gather(16)
-    const text = bytes.toString('hex', 0, 16)
-    return text === noTopicId ? noTopicId : (text as TopicId)
+    return uuidOf(this.int32(), this.int32(), this.int32(), this.int32())
   }
 
   /** An unsigned varint of at most 32 bits. */
@@ -196,6 +194,13 @@ export class WireReader {
       this.#skipToBytes()
     }
     this.#at += left
+  }
+
+  /** Whether the next byte is at hand and is 0, as in a section without tagged fields. It is read then. */
+  skipsZero(): boolean {
+    const isZero = this.#at < this.#chunk.length && this.#chunk[this.#at] === 0
+    if (isZero) this.#at++
+    return isZero
   }
 
   /** A section of tagged fields: `read` is called with each tag and says whether it knew and read it; else it is skipped. */
@@ -290,7 +295,7 @@ function decodeUtf8(buffer: Buffer, from: number, to: number): string {
   for (let at = from; at < to; at++) {
     if ((buffer[at] as number) >= 0x80) return decodeStrictly(buffer.subarray(from, to))
   }
-  return buffer.toString('latin1', from, to)
+  return latin1Of(buffer, from, to)
 }
 
 function decodeStrictly(bytes: Buffer): string {

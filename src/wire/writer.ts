@@ -68,7 +68,7 @@ export class WireWriter {
 
   int64(value: number): void {
     invariant(Number.isSafeInteger(value), 'an int64 is written from a whole number below 2^53')
-    this.#uint32(Math.floor(value / 0x1_0000_0000))
+    this.#uint32((value | 0) === value ? value >> 31 : Math.floor(value / 0x1_0000_0000))
     this.#uint32(value)
   }
 
@@ -85,8 +85,14 @@ export class WireWriter {
 
   uuid(value: TopicId): void {
     const at = this.#reserve(16)
-    const written = this.#buffer.write(value, at, 16, 'hex')
-    invariant(written === 16 && value.length === 32, 'a topic id is 32 hex digits')
+    const buffer = this.#buffer
+    let isHex = value.length === 32
+    for (let i = 0; i < 16 && isHex; i++) {
+      const byte = (hexValue(value.charCodeAt(2 * i)) << 4) | hexValue(value.charCodeAt(2 * i + 1))
+      isHex = byte >= 0
+      buffer[at + i] = byte
+    }
+    invariant(isHex, 'a topic id is 32 hex digits')
   }
 
   /** An unsigned varint of at most 32 bits. */
@@ -126,6 +132,13 @@ export class WireWriter {
 
   /** A string with an int16 length, or with an unsigned varint of its length plus one. Null has length -1. */
   string(value: string | null, compact: boolean): void {
+    if (value !== null && isShortAscii(value)) {
+      if (compact) this.#byte(value.length + 1)
+      else this.#uint16(value.length)
+      const at = this.#reserve(value.length)
+      for (let i = 0; i < value.length; i++) this.#buffer[at + i] = value.charCodeAt(i)
+      return
+    }
     const length = value === null ? -1 : Buffer.byteLength(value)
     // An error of the peer's, not ours: a text this long holds something that the peer sent.
     if (length > stringBytesMax) throw new ProtocolError(`a string of ${length} bytes cannot be written`)
@@ -235,6 +248,20 @@ export class WireWriter {
     this.#chunked += this.#at - this.#from
     this.#from = this.#at
   }
+}
+
+/** Such a string is copied sooner than Node is asked to. */
+function isShortAscii(text: string): boolean {
+  if (text.length > 64) return false
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) return false
+  return true
+}
+
+/** -1 for what is not a hex digit. */
+function hexValue(code: number): number {
+  if (code >= 0x30 && code <= 0x39) return code - 0x30
+  const lower = code | 0x20
+  return lower >= 0x61 && lower <= 0x66 ? lower - 0x57 : -1
 }
 
 export function uvarintBytes(value: number): number {
