@@ -4,7 +4,6 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
-import type { ConnectionContext } from '../request/context.ts'
 import { askedPartition, type FetchPartition, IdlePartitions } from './idle-partitions.ts'
 
 /** Fewer are looked at sooner than they are remembered. */
@@ -20,6 +19,12 @@ export interface RepeatedFetch {
   readonly idle: IdlePartitions
 }
 
+/** The same object for all requests of a connection. */
+interface Connection {
+  /** Aborts when it closes. */
+  readonly signal: AbortSignal
+}
+
 interface Remembered {
   /** By name or id. */
   readonly topics: Map<string, Map<number, FetchPartition>>
@@ -30,7 +35,7 @@ interface Remembered {
 
 export class RepeatedFetches {
   readonly #partitionsMax: number
-  readonly #last = new WeakMap<ConnectionContext, Remembered>()
+  readonly #last = new WeakMap<Connection, Remembered>()
   #partitions = 0
 
   constructor(partitionsMax = partitionsMaxDefault) {
@@ -43,7 +48,7 @@ export class RepeatedFetches {
   }
 
   /** Puts the request in the place of the connection's last one. Null if it is not remembered. */
-  follow(connection: ConnectionContext, { topics }: FetchRequest, byTopicId: boolean): RepeatedFetch | null {
+  follow(connection: Connection, { topics }: FetchRequest, byTopicId: boolean): RepeatedFetch | null {
     let count = 0
     for (const { partitions } of topics) count += partitions.length
     if (count < partitionsMin) return null
@@ -63,7 +68,7 @@ export class RepeatedFetches {
     return { partitions, idle: last.idle }
   }
 
-  #open(connection: ConnectionContext): Remembered {
+  #open(connection: Connection): Remembered {
     const last: Remembered = { topics: new Map(), idle: new IdlePartitions(), partitions: [], byTopicId: false }
     this.#last.set(connection, last)
     connection.signal.addEventListener('abort', () => this.#forget(last), { once: true })
