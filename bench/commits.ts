@@ -16,7 +16,7 @@ import { compile } from './compile.ts'
 import { median, printMachine } from './machine.ts'
 import { buildPaced, paceLibrdkafka, type Sample, writtenFile } from './pace.ts'
 import { exactCpuMs } from './process.ts'
-import { startThrowaway, throwawayTopic } from './table/throwaway.ts'
+import { startThrowaway, throwawayTopic } from './systems/throwaway.ts'
 
 const commitBytes = 4096
 /** V8 compiles for about so long what a new load has made hot. */

@@ -17,9 +17,12 @@ import { S3Server, s3Environment } from '../test/support/s3-server.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { eventually } from '../test/support/waiting.ts'
 import { JavaLoad, javaArguments, type LoadOptions, valueBytes } from './java-load.ts'
+import { Kcat } from './loads/kcat.ts'
 import { median, printMachine } from './machine.ts'
 import { cpuMs } from './process.ts'
 import { SlowS3 } from './slow-s3.ts'
+import { columns } from './table/figures.ts'
+import { tellTable } from './table/programs.ts'
 
 const partitions = 6
 const warmUpMs = 2000
@@ -83,6 +86,8 @@ async function cost(nodes: Machines, store: SlowS3): Promise<void> {
   await using dir = await tempDir()
   await using others = await Machines.start({ dir: dir.path, canBeCut: false })
   const replicated = await costOf('three replicated nodes', others, null)
+  tellTable('diskless', columns.tidelog, stateless)
+  tellTable('replicated', columns.tidelog, replicated)
   console.log(`CPU per MB, stateless / replicated: ${(stateless / replicated).toFixed(2)}`)
 }
 
@@ -99,11 +104,17 @@ async function costOf(name: string, nodes: Machines, store: SlowS3 | null): Prom
     const { megabytesPerSecond, errors } = await load.ask('wait')
     if (errors > 0) throw new Error(`the producer of ${topic} had ${errors} errors`)
     await settled(store)
-    return { megabytesPerSecond, msPerMegabyte: (used() - before) / (bytes / 1e6) }
+    return { megabytesPerSecond, msPerMegabyte: (used() - before) / (bytes / 1e6), records: recordsMax }
   }
   await round('warm-up', gigabytes * 0.2e9)
   await deleteTopic(nodes, 'warm-up')
-  const { megabytesPerSecond, msPerMegabyte } = await round('cost', gigabytes * 1e9)
+  const { megabytesPerSecond, msPerMegabyte, records } = await round('cost', gigabytes * 1e9)
+  // Reading the records back is no part of their cost.
+  const traffic = store?.traffic
+  store?.reset()
+  await using kcat = new Kcat(nodes.address, 'cost')
+  await kcat.verify(records)
+  if (store !== null && traffic !== undefined) store.traffic = traffic
   console.log(`${name}: ${megabytesPerSecond.toFixed(0)} MB/s, CPU ${msPerMegabyte.toFixed(1)} ms per MB`)
   return msPerMegabyte
 }

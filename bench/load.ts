@@ -18,7 +18,7 @@ import { singleRecords } from './loads/kafkajs.ts'
 import type { Load } from './loads/load.ts'
 import { printProfile, profiledNodeOptions, recordProfile } from './loads/profile.ts'
 import { fetchOver } from './loads/sessions.ts'
-import { cpuRow, during, measureWindow, type Opened, openLoad } from './loads/turns.ts'
+import { cpuRow, during, measureInTurns, measureWindow, type Opened, openLoad } from './loads/turns.ts'
 import { printMachine } from './machine.ts'
 import { columns, Figures, inDigits } from './table/figures.ts'
 
@@ -28,7 +28,6 @@ const known: Readonly<Record<string, readonly Load[]>> = {
   group: [javaGroup],
   fetch: [fetchOver(10), fetchOver(1000)],
 }
-const leadInMs = 500
 const profileSeconds = 4
 
 const { values, positionals } = parseArgs({
@@ -90,15 +89,17 @@ async function measure(load: Load, deployments: readonly Deployment[], figures: 
   await using stack = new AsyncDisposableStack()
   const all: Opened[] = []
   for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
-  await during(all, () => sleep(Number(values.warm) * 1000))
-  for (let round = 0; round < Number(values.rounds); round++) {
-    for (const turn of values.together ? [all] : all.map(one => [one])) {
-      await during(turn, async () => {
-        await sleep(leadInMs)
-        await Promise.all(turn.map(one => measureWindow(one, Number(values.seconds) * 1000, figures)))
-      })
+  const [rounds, turnMs] = [Number(values.rounds), Number(values.seconds) * 1000]
+  const isSteady = values.together || all.length === 1
+  await during(all, async () => {
+    await sleep(Number(values.warm) * 1000)
+    // In a load that never stops, each window has the late work of the one before.
+    for (let round = 0; isSteady && round < rounds; round++) {
+      for (const noteCpu of await Promise.all(all.map(one => measureWindow(one, () => sleep(turnMs), figures))))
+        noteCpu(0)
     }
-  }
+  })
+  if (!isSteady) await measureInTurns(all, { rounds, turnMs }, figures)
   let profile: string | null = null
   if (values.profile && isLast) {
     const pids = deployments[0]?.nodes.map(({ pid }) => pid) ?? []

@@ -1,5 +1,5 @@
 /**
- * `npm run bench` measures the table of docs/benchmarks.md, `-- quick` in ten minutes; `-- --help` lists what else there is to measure, and how.
+ * `npm run bench` measures the table of docs/benchmarks.md; `-- --help` lists what else there is to measure, and how.
  * A benchmark says both in its first comment.
  */
 import { readdirSync, readFileSync } from 'node:fs'
@@ -33,13 +33,14 @@ function firstSentence(comment: string): string {
 }
 
 const given = process.argv.slice(2)
-const [name, ...rest] = given.length === 0 || given[0] === 'quick' ? ['table', ...given] : given
 const all = benchmarks()
+const isForTable = (word = 'quick') => word === 'quick' || (word.startsWith('--') && word !== '--help')
+const [name, ...rest] = isForTable(given[0]) ? ['table', ...given] : given
 if (all.some(benchmark => benchmark.name === name)) {
   process.argv.splice(2, process.argv.length, ...rest)
   await import(`./${name}.ts`)
 } else {
-  console.log('npm run bench -- NAME [OPTIONS]; without a name, and as `quick`, it is the table\n')
+  console.log('npm run bench -- NAME [OPTIONS]; without a name it is the table\n')
   for (const { name, options, about } of all) console.log(`${`${name} ${options}`.trim()}\n    ${about}`)
   if (name !== '--help') {
     console.error(`\nthere is no benchmark called ${name}`)

@@ -11,7 +11,7 @@ import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { encodeRequest } from '../src/wire/exchange.ts'
 import { compile, type Program } from './compile.ts'
-import type { Publisher } from './table/publishers.ts'
+import type { Publisher } from './systems/publishers.ts'
 
 const writtenFileBytes = 64 << 20
 const connectingMs = 500

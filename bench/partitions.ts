@@ -14,7 +14,7 @@ import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine } from './machine.ts'
 import { describeLatency } from './pace.ts'
 import { residentBytes } from './process.ts'
-import { createPartitions, loadPartitions } from './table/many-partitions.ts'
+import { createPartitions, loadPartitions } from './systems/many-partitions.ts'
 
 /** One partition in so many takes most of a skewed load. */
 const hotShare = 100

@@ -13,7 +13,7 @@ import { Tidelog } from '../test/support/tidelog.ts'
 import { median, printMachine } from './machine.ts'
 import { cpuMs } from './process.ts'
 import { buildClient } from './rdkafka.ts'
-import { forgetFiles } from './table/throughput.ts'
+import { forgetFiles } from './systems/throughput.ts'
 
 const partitions = 6
 const valueBytes = 1000

@@ -13,8 +13,9 @@ import { Tidelog } from '../test/support/tidelog.ts'
 import { JavaProgram } from './java-load.ts'
 import { printMachine } from './machine.ts'
 import { cpuMs, exactCpuMs } from './process.ts'
-import { type Broker, createTopic } from './table/brokers.ts'
+import { type Broker, createTopic } from './systems/brokers.ts'
 import { type Cell, columns, Figures, inDigits, tableOf } from './table/figures.ts'
+import { tellTable } from './table/programs.ts'
 
 const { values, positionals } = parseArgs({
   options: { rounds: { type: 'string', default: '3' }, scale: { type: 'string', default: '1' } },
@@ -70,6 +71,8 @@ async function measure(java: JavaProgram, broker: Broker, figures: Figures): Pro
       const each = (part: keyof typeof now) => (now[part] - before[part]) / (now.records - before.records)
       if (round > warmUpRounds) {
         figures.note(cpuRow(command), column, each('cpu') * 1000)
+        if (command.startsWith('share'))
+          tellTable(command === 'share' ? 'shareMany' : 'shareOne', column, each('cpu') * 1000)
         if (command.startsWith('share')) figures.note(`${rows[command]}: records/s`, column, 1000 / each('ms'))
         if (command === 'share') figures.note(`${rows.share}: records per request`, column, 1 / each('requests'))
         if (command === 'share-one') figures.note(bytesRow, column, each('bytes'))

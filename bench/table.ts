@@ -1,103 +1,141 @@
 /**
- * The table of docs/benchmarks.md: tidelog beside Apache Kafka, NATS JetStream, Redis Streams and the crate walrus-rust, in turns in one run, on the
- * same disk, with the same clients. Prints which goals are met, and all figures, as medians of the rounds.
+ * The table of docs/benchmarks.md: tidelog beside release c701309 and Apache Kafka, under ordinary loads first, in turns in one run.
  *
- *     node bench/table.ts [quick] [PARTS...] [--rounds 5] [--release DIR] [--write]
+ *     node bench/table.ts [quick] [PARTS...] [--release DIR] [--write] [--rounds 5] [--minutes N] [--no-kafka]
  *
- * `quick` takes ten minutes. Parts, all by default: large, small, even, cold, commits, reader, footprint, embedded, partitions.
- * `--release`: a checkout of release 0.1.0 (cc061a2, after `npm install`), beside whose CPU time ours is held. `--write` puts the table into that page.
+ * Parts, all by default: java, kafkajs, group, fetch, cold, java-3, kafkajs-3, large-3, group-3, tls, diskless, queues. They take about 18 minutes.
+ * `--release` names an installed checkout of c701309. `--write` puts each part into the page as soon as it is measured, and keeps the rows of the
+ * other parts. `--minutes` skips the parts that would end later. `quick` only checks that the parts work, with one tiny round.
  *
- * Linux, a C compiler and librdkafka (Debian: gcc, librdkafka-dev). Kafka needs Java 17 and Maven, which fetches it. `nats-server` and
- * `redis-server` are looked for on PATH, or are where NATS_SERVER and REDIS_SERVER say; cargo fetches walrus-rust. Who is missing is named, and
- * has no figures.
+ * Needs Linux, kcat, a C compiler and librdkafka (Debian: gcc, librdkafka-dev), Java 17 and Maven, and versitygw for `diskless`. Without `perf`,
+ * the kernel's counts are left out. A part that fails is reported, and the next one starts with new brokers.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
+import { type Checkout, type Deployment, deployKafka, deployTidelog } from './loads/deployments.ts'
+import { stopJava } from './loads/java.ts'
 import { describeMachine, watchIdle } from './machine.ts'
-import { Figures } from './table/figures.ts'
-import { goalsTable } from './table/goals.ts'
-import { openParts, type PartName, partNames } from './table/parts.ts'
-
-const quickMs = 9.5 * 60_000
-
-const page = join(root, 'docs', 'benchmarks.md')
-/** What lies between them on that page is this program's. */
-const marks = ['<!-- table -->', '<!-- /table -->'] as const
+import { whyNoKafka } from './systems/brokers.ts'
+import { columns, Figures } from './table/figures.ts'
+import { writeBlock } from './table/page.ts'
+import { type Part, parts } from './table/parts.ts'
+import { report } from './table/report.ts'
+import { type Results, readResults, writeResults } from './table/results.ts'
 
 const { values, positionals } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     release: { type: 'string' },
     write: { type: 'boolean', default: false },
+    minutes: { type: 'string', default: 'Infinity' },
+    'no-kafka': { type: 'boolean', default: false },
   },
   allowPositionals: true,
 })
+const isQuick = positionals.includes('quick')
+const asked = positionals.filter(name => name !== 'quick')
+const size = isQuick ? { rounds: 1, scale: 0.04 } : { rounds: Number(values.rounds), scale: 1 }
+/** A part that takes so many times as long as it should is given up. */
+const lateTimes = 2.5
 
-// Each program that it starts is ended at its exit.
+const checkouts: Checkout[] = [{ column: columns.tidelog, dir: root }]
+if (values.release !== undefined) checkouts.push({ column: columns.release, dir: resolve(values.release) })
+const noKafka = values['no-kafka'] ? '--no-kafka' : whyNoKafka()
+
+/** The brokers that consecutive parts share. */
+let running: { readonly nodes: number; readonly deployments: Deployment[] } | null = null
+
+// The programs that it starts are ended at its exit.
 process.setMaxListeners(0)
-
-const beganMs = performance.now()
-const machine = describeMachine()
-const idleShare = watchIdle()
-const figures = new Figures()
-
-// Whoever ends it early has something all the same; brokers are ended at an exit.
-for (const signal of ['SIGINT', 'SIGTERM']) {
-  process.once(signal, () => {
-    report('ended early')
-    process.exit(1)
-  })
-}
-process.exitCode = await main()
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+// The clients of a part that was given up may fail later.
+process.on('unhandledRejection', error => console.log(`ignored: ${error}`))
+process.exit(await main())
 
 async function main(): Promise<number> {
-  const isQuick = positionals.includes('quick')
-  const asked = positionals.filter(name => name !== 'quick')
-  const unknown = asked.filter(name => !partNames.includes(name as PartName))
+  const unknown = asked.filter(name => !parts.some(part => part.name === name))
   if (unknown.length > 0) {
-    console.error(`no such part: ${unknown.join(', ')}; there are ${partNames.join(', ')}`)
+    console.error(`no such part: ${unknown.join(', ')}; there are ${parts.map(({ name }) => name).join(', ')}`)
     return 2
   }
-  console.log(machine)
-  await using parts = await openParts(values.release)
-  if (parts === null) return 2
-  const names = asked.length > 0 ? (asked as PartName[]) : partNames
-  const tookMs = new Map<PartName, number>()
-  const fits = (name: PartName) => performance.now() - beganMs + (tookMs.get(name) ?? 0) < quickMs
-  for (let round = 1; round <= Number(values.rounds); round++) {
-    // With `quick`: for each of them the time is up.
-    if (isQuick && !names.some(fits)) break
-    for (const name of names) {
-      if (isQuick && !fits(name)) continue
-      const partMs = performance.now()
-      const measured = new Figures()
-      try {
-        await parts.run[name](measured)
-        figures.add(measured)
-      } catch (error) {
-        // Half of a round would make pairs of what does not belong together.
-        console.log(`${name} is left out of round ${round}: ${(error as Error).message}`)
-      }
-      tookMs.set(name, performance.now() - partMs)
-      console.log(`${name}: ${((performance.now() - partMs) / 1000).toFixed(0)} s`)
+  const measured = `${describeMachine().replace('\n', '; ')}; ${size.rounds} rounds`
+  console.log(measured)
+  if (noKafka !== null) console.log(`no Apache Kafka: ${noKafka}`)
+  const results: Results = new Map()
+  const missing: string[] = []
+  for (const part of parts.filter(({ name }) => asked.length === 0 || asked.includes(name))) {
+    const fits = process.uptime() + part.seconds <= Number(values.minutes) * 60
+    const figures = fits ? await attempt(part) : null
+    if (figures === null) {
+      missing.push(part.name)
+      continue
     }
-    report(round === 1 ? 'one round' : `${round} rounds`)
+    results.set(part.name, { measured, figures })
+    console.log(`${figures}\n`)
+    if (values.write) write(results)
   }
-  return 0
+  await stopBrokers()
+  console.log(`\n${report(results)}`)
+  if (missing.length > 0) console.log(`\nnot measured: ${missing.join(' ')}`)
+  return missing.length > 0 ? 1 : 0
 }
 
-function report(rounds: string): void {
-  const minutes = ((performance.now() - beganMs) / 60_000).toFixed(1)
-  const told = `${machine}; ${rounds} in ${minutes} minutes, CPUs idle for ${(idleShare() * 100).toFixed(0)} %`
-  const text = `${told}\n\n${goalsTable(figures)}\n\n${figures}`
-  console.log(`\n${text}`)
-  if (values.write) writePage(text)
+function write(results: Results): void {
+  const all = new Map([...readResults(), ...results])
+  writeResults(all)
+  writeBlock('table', report(readResults()))
 }
 
-function writePage(text: string): void {
-  const [before = '', rest = ''] = readFileSync(page, 'utf8').split(marks[0])
-  const after = rest.slice(rest.indexOf(marks[1]))
-  writeFileSync(page, `${before}${marks[0]}\n\n${text}\n\n${after}`)
+/** Null where it failed. */
+async function attempt(part: Part): Promise<Figures | null> {
+  const [beganMs, idleShare] = [performance.now(), watchIdle()]
+  const over = new AbortController()
+  const figures = new Figures()
+  const measure = async () => {
+    const deployments = await brokersFor(part)
+    await part.measure({ ...size, deployments, checkouts, hasKafka: noKafka === null, figures, signal: over.signal })
+  }
+  const tooLate = async () => {
+    await sleep(part.seconds * 1000 * lateTimes * Math.max(size.rounds / 5, 1), null, { signal: over.signal })
+    throw new Error('it took too long')
+  }
+  try {
+    await Promise.race([measure(), tooLate()])
+    const seconds = ((performance.now() - beganMs) / 1000).toFixed(0)
+    console.log(`${part.name}: ${seconds} s, CPUs idle for ${(idleShare() * 100).toFixed(0)} %`)
+    return figures
+  } catch (error) {
+    console.log(`${part.name} failed:`, error)
+    await stopBrokers()
+    return null
+  } finally {
+    over.abort()
+  }
+}
+
+async function brokersFor({ nodes }: Part): Promise<readonly Deployment[]> {
+  if (running?.nodes === nodes) return running.deployments
+  await stopDeployments()
+  if (nodes === 0) {
+    await stopJava()
+    return []
+  }
+  const deployments: Deployment[] = []
+  running = { nodes, deployments }
+  for (const checkout of checkouts) deployments.push(await deployTidelog(checkout, nodes))
+  if (noKafka === null) deployments.push(await deployKafka(nodes))
+  return deployments
+}
+
+async function stopDeployments(): Promise<void> {
+  const deployments = running?.deployments ?? []
+  running = null
+  await Promise.allSettled(deployments.map(deployment => deployment[Symbol.asyncDispose]()))
+}
+
+async function stopBrokers(): Promise<void> {
+  await stopJava()
+  await stopDeployments()
 }

@@ -16,7 +16,7 @@ import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { compile } from './compile.ts'
 import { median, printMachine } from './machine.ts'
-import { whyNoKafka } from './table/brokers.ts'
+import { whyNoKafka } from './systems/brokers.ts'
 
 const partitions = 3
 const valueBytes = 100

@@ -62,7 +62,7 @@ public final class Ordinary {
           case "close" -> load.close();
           default -> {}
         }
-        System.out.println(load.report());
+        System.out.println(load.report(words[0].equals("report")));
       } catch (RuntimeException error) {
         System.out.println("failed: " + error.toString().replace('\n', ' '));
       }
@@ -169,7 +169,7 @@ public final class Ordinary {
     if (errors.incrementAndGet() <= 3) System.err.println(error);
   }
 
-  String report() {
+  String report(boolean endsPeriod) {
     double requests = 0;
     for (var metric : producer.metrics().entrySet()) {
       var name = metric.getKey();
@@ -179,8 +179,8 @@ public final class Ordinary {
     List<Float> times;
     synchronized (this) {
       records = acknowledged.get();
-      times = new ArrayList<>(timesMs);
-      timesMs.clear();
+      times = new ArrayList<>(endsPeriod ? timesMs : List.of());
+      if (endsPeriod) timesMs.clear();
     }
     Collections.sort(times);
     return String.format(

@@ -23,6 +23,8 @@ export interface Checkout {
   readonly dir: string
   /** Broker configs. */
   readonly set?: Readonly<Record<string, string>>
+  readonly flags?: readonly string[]
+  readonly env?: Readonly<Record<string, string>>
   readonly nodeOptions?: string
 }
 
@@ -33,13 +35,13 @@ export const addressOf = ({ nodes }: Deployment): string => nodes.map(({ port })
 export async function deployTidelog(checkout: Checkout, count: number): Promise<Deployment> {
   await using stack = new AsyncDisposableStack()
   const dir = stack.use(await tempDir())
-  const { column, set = {}, nodeOptions = '' } = checkout
-  const env = { NODE_OPTIONS: `${insideEnv.NODE_OPTIONS} ${nodeOptions}` }
+  const { column, set = {}, flags = [], nodeOptions = '' } = checkout
+  const env = { ...checkout.env, NODE_OPTIONS: `${insideEnv.NODE_OPTIONS} ${nodeOptions}` }
   const options = { program: join(checkout.dir, 'bin', 'tidelog'), set, env }
   const nodes: Tidelog[] = []
-  if (count === 1) nodes.push(stack.use(await Tidelog.start({ ...options, dataDir: dir.path })))
+  if (count === 1) nodes.push(stack.use(await Tidelog.start({ ...options, flags, dataDir: dir.path })))
   else {
-    const cluster = stack.use(await Machines.layOut({ dir: dir.path, nodes: count, canBeCut: false }))
+    const cluster = stack.use(await Machines.layOut({ dir: dir.path, nodes: count, canBeCut: false, flags }))
     for (const node of cluster.nodes) node.options = { ...node.options, ...options }
     await cluster.startAll()
     nodes.push(...cluster.nodes.map(node => node.process))

@@ -10,15 +10,13 @@ export const javaProducer: Load = {
   unit: { cpu: 'ms per MB', fromMsPerRecord: 1e6 / valueBytes },
   request: 'produce request',
   partitions: 100,
+  settleMs: 4000,
   async open(deployment, topic) {
     const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond: 20_000 })
     const kcat = new Kcat(addressOf(deployment), topic)
     return {
       ...java,
-      async pause() {
-        await java.pause()
-        await kcat.catchUp((await java.progress()).records)
-      },
+      pause: async () => kcat.catchUp(await java.finishTurn()),
       verify: async () => kcat.verify((await java.progress()).records),
       async [Symbol.asyncDispose]() {
         await kcat[Symbol.asyncDispose]()
@@ -34,6 +32,7 @@ export const javaGroup: Load = {
   unit: { cpu: 'µs per record', fromMsPerRecord: 1000 },
   request: 'produce request',
   partitions: 1000,
+  settleMs: 2500,
   open: (deployment, topic) => openClients(addressOf(deployment), topic, { members: 10, recordsPerSecond: 1000 }),
 }
 
@@ -46,15 +45,19 @@ async function openClients(
   brokers: string,
   topic: string,
   { members, recordsPerSecond }: { readonly members: number; readonly recordsPerSecond: number },
-): Promise<Clients> {
+): Promise<Clients & { finishTurn(): Promise<number> }> {
   await ask('open', brokers, topic, members)
+  /** Returns the number of acknowledged records. */
+  const finishTurn = async () => {
+    const { errors, records } = await ask('pause', brokers)
+    if (errors > 0) throw new Error(`the Java clients had ${errors} errors`)
+    return records
+  }
   return {
     run: async () => void (await ask('run', brokers, recordsPerSecond)),
     progress: () => ask('report', brokers),
-    async pause() {
-      const { errors } = await ask('pause', brokers)
-      if (errors > 0) throw new Error(`the Java clients had ${errors} errors`)
-    },
+    finishTurn,
+    pause: async () => void (await finishTurn()),
     async verify() {
       const { consumed, records } = await ask('report', brokers)
       expectAllConsumed(consumed, records)
@@ -66,7 +69,8 @@ async function openClients(
 let jvm: Promise<JavaProgram> | null = null
 
 async function ask(...words: readonly (string | number)[]): Promise<Report> {
-  jvm ??= JavaProgram.start('Ordinary', [])
+  if (words[0] === 'open') jvm ??= JavaProgram.start('Ordinary', [])
+  if (jvm === null) throw new Error('the Java client was stopped')
   const program = await jvm
   program.send(words.join(' '))
   const line = await program.line()

@@ -16,6 +16,7 @@ export const singleRecords: Load = {
   unit: { cpu: 'µs per record', fromMsPerRecord: 1000 },
   request: 'record',
   partitions,
+  settleMs: 2500,
   async open(deployment, topic) {
     const brokers = addressOf(deployment)
     const kafka = new kafkajs.Kafka({ brokers: brokers.split(','), logLevel: kafkajs.logLevel.NOTHING })

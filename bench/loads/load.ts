@@ -8,6 +8,8 @@ export interface Load {
   /** What the counts are divided by. */
   readonly request: string
   readonly partitions: number
+  /** For how long after a turn tidelog may still write the load's records to segment files. */
+  readonly settleMs: number
   open(deployment: Deployment, topic: string): Promise<Clients>
 }
 

@@ -1,6 +1,7 @@
 /** What all nodes of a deployment use: CPU time, bytes allocated on V8's heap, and the kernel's events where `perf` may count them. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Tidelog } from '../../test/support/tidelog.ts'
 import { cpuMs, javaCompilerCpuMs, threadCpuMs } from '../process.ts'
 import type { Deployment } from './deployments.ts'
@@ -11,9 +12,23 @@ const events = {
   'context switches': 'context-switches',
 }
 
+const idleSampleMs = 1500
+
 /** A JVM goes on compiling for many minutes, which a broker that runs for weeks has behind it. So Kafka is not charged for that; tidelog is. */
 export function usedCpuMs({ nodes }: Deployment): number {
   return nodes.reduce((sum, { pid }) => sum + cpuMs(pid) - javaCompilerCpuMs(pid), 0)
+}
+
+/** What it uses in the next `ms` beyond what it uses when idle, which is measured right afterwards. */
+export async function lateCpuMs(deployment: Deployment, ms: number): Promise<number> {
+  if (ms === 0) return 0
+  const usedIn = async (waitMs: number) => {
+    const [cpu, began] = [usedCpuMs(deployment), performance.now()]
+    await sleep(waitMs)
+    return { cpuMs: usedCpuMs(deployment) - cpu, ms: performance.now() - began }
+  }
+  const [late, idle] = [await usedIn(ms), await usedIn(idleSampleMs)]
+  return Math.max(late.cpuMs - (idle.cpuMs / idle.ms) * late.ms, 0)
 }
 
 /** Without the threads of V8's compiler and collector, this settles much sooner after a start. */

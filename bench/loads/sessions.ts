@@ -17,6 +17,7 @@ export const fetchOver = (partitions: number): Load => ({
   unit: { cpu: 'µs per fetch', fromMsPerRecord: 1000 },
   request: 'fetch',
   partitions,
+  settleMs: 0,
   async open(deployment, topic) {
     const [port, led] = [...(await partitionsByPort(deployment, topic))][0] as [number, number[]]
     const busy = led[led.length >> 1] as number

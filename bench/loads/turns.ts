@@ -1,9 +1,9 @@
-/** Measures a load on several deployments in turns. A turn is a window in the running load, so it includes the work that follows a write. */
+/** Measures a load on several deployments in turns. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Figures } from '../table/figures.ts'
 import { createTopic, type Deployment, deleteTopic } from './deployments.ts'
 import type { Clients, Load } from './load.ts'
-import { eventLoopCpuMs, startCounts, usedCpuMs } from './meter.ts'
+import { eventLoopCpuMs, lateCpuMs, startCounts, usedCpuMs } from './meter.ts'
 
 export interface Opened extends AsyncDisposable {
   readonly load: Load
@@ -11,8 +11,12 @@ export interface Opened extends AsyncDisposable {
   readonly clients: Clients
 }
 
-export const placeOf = (nodes: number): string => (nodes === 1 ? '1 node' : `${nodes} nodes`)
-export const cpuRow = ({ name, unit }: Load, nodes: number): string => `${name}, ${placeOf(nodes)}: CPU ${unit.cpu}`
+/** Notes the CPU time of a turn, once it is known what the deployment used afterwards. */
+type NoteCpu = (lateMs: number) => void
+
+export const rowOf = ({ name }: Load, nodes: number, what: string): string =>
+  `${name}, ${nodes === 1 ? '1 node' : `${nodes} nodes`}: ${what}`
+export const cpuRow = (load: Load, nodes: number): string => rowOf(load, nodes, `CPU ${load.unit.cpu}`)
 
 let topics = 0
 
@@ -28,17 +32,49 @@ export async function openLoad(load: Load, deployment: Deployment): Promise<Open
 }
 
 /** Runs the load for as long as `work` takes. */
-export async function during(all: readonly Opened[], work: () => Promise<unknown>): Promise<void> {
+export async function during<T>(all: readonly Opened[], work: () => Promise<T>): Promise<T> {
   for (const { clients } of all) await clients.run()
   try {
-    await work()
+    return await work()
   } finally {
     for (const { clients } of all) await clients.pause()
   }
 }
 
-/** Of a load that is running. */
-export async function measureWindow({ load, deployment, clients }: Opened, ms: number, into: Figures): Promise<void> {
+/** A broker writes segment files for `settleMs` after its turn. That is counted while the others have theirs. */
+export async function takeTurns<T extends { readonly deployment: Deployment }>(
+  all: readonly T[],
+  { rounds, settleMs }: { readonly rounds: number; readonly settleMs: number },
+  turn: (one: T, round: number) => Promise<NoteCpu>,
+): Promise<void> {
+  const settling = new Map<T, Promise<void>>()
+  for (let round = 0; round < rounds; round++) {
+    for (const one of all) {
+      await settling.get(one)
+      const noteCpu = await turn(one, round)
+      const settled = lateCpuMs(one.deployment, settleMs).then(noteCpu)
+      // It is awaited later.
+      settled.catch(() => undefined)
+      settling.set(one, settled)
+    }
+  }
+  await Promise.all(settling.values())
+}
+
+export async function measureInTurns(
+  all: readonly Opened[],
+  { rounds, turnMs }: { readonly rounds: number; readonly turnMs: number },
+  into: Figures,
+): Promise<void> {
+  const settleMs = all[0]?.load.settleMs ?? 0
+  // What the warm-up has left to do belongs to no turn.
+  await sleep(settleMs)
+  await takeTurns(all, { rounds, settleMs }, one => measureWindow(one, () => during([one], () => sleep(turnMs)), into))
+}
+
+/** Counts what a deployment does while `window` runs. */
+export async function measureWindow(opened: Opened, window: () => Promise<unknown>, into: Figures): Promise<NoteCpu> {
+  const { load, deployment, clients } = opened
   const sample = async () => ({
     ...(await clients.progress()),
     cpuMs: usedCpuMs(deployment),
@@ -47,20 +83,19 @@ export async function measureWindow({ load, deployment, clients }: Opened, ms: n
   })
   const stopCounts = await startCounts(deployment)
   const before = await sample()
-  await sleep(ms)
+  await window()
   const after = await sample()
   const counts = await stopCounts()
   const grown = (part: 'records' | 'requests' | 'cpuMs' | 'loopMs' | 'ms') => after[part] - before[part]
-  if (grown('records') === 0) throw new Error(`${deployment.column} acknowledged nothing in ${ms} ms`)
   const { column, nodes } = deployment
-  const note = (what: string, value: number) =>
-    into.note(`${load.name}, ${placeOf(nodes.length)}: ${what}`, column, value)
-  into.note(cpuRow(load, nodes.length), column, (grown('cpuMs') / grown('records')) * load.unit.fromMsPerRecord)
-  if (grown('loopMs') > 0)
-    note(`event loop, ${load.unit.cpu}`, (grown('loopMs') / grown('records')) * load.unit.fromMsPerRecord)
+  if (grown('records') === 0) throw new Error(`${column} acknowledged nothing in its turn`)
+  const note = (what: string, value: number) => into.note(rowOf(load, nodes.length, what), column, value)
+  const inUnit = (ms: number) => (ms / grown('records')) * load.unit.fromMsPerRecord
+  if (grown('loopMs') > 0) note(`event loop, ${load.unit.cpu}`, inUnit(grown('loopMs')))
   if (load.request === 'produce request') note('records/s', (grown('records') / grown('ms')) * 1000)
   note('requests/s', (grown('requests') / grown('ms')) * 1000)
   for (const [name, count] of counts) note(`${name} per ${load.request}`, count / grown('requests'))
-  if (after.medianMs !== undefined) note('acknowledgement, median ms', after.medianMs)
-  if (after.p99Ms !== undefined) note('acknowledgement, p99 ms', after.p99Ms)
+  if (after.medianMs !== undefined) note('median ms', after.medianMs)
+  if (after.p99Ms !== undefined) note('p99 ms', after.p99Ms)
+  return lateMs => into.note(cpuRow(load, nodes.length), column, inUnit(grown('cpuMs') + lateMs))
 }

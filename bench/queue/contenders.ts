@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { connect } from '../../src/queue.ts'
 import { root } from '../../test/support/source.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
+import { startRedis } from '../systems/publishers.ts'
 import { type Column, columns } from '../table/figures.ts'
-import { startRedis } from '../table/publishers.ts'
 
 export interface Payload {
   readonly id: number

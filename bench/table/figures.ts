@@ -5,7 +5,7 @@ import { median } from '../machine.ts'
 export const columns = {
   tidelog: 'tidelog',
   fromLibrdkafka: 'tidelog, from librdkafka',
-  release: 'release 0.1.0',
+  release: 'release c701309',
   against: 'the other checkout',
   kafka: 'Kafka',
   syncedKafka: 'Kafka, `flush.messages=1`',
@@ -47,11 +47,15 @@ export class Figures {
     return this.#rows.get(row)?.get(column) ?? []
   }
 
+  cells(): [row: string, column: Column, values: readonly number[]][] {
+    return [...this.#rows].flatMap(([row, cells]) =>
+      [...cells].map(([column, values]): [string, Column, number[]] => [row, column, values]),
+    )
+  }
+
   /** Those of another round. */
   add(round: Figures): void {
-    for (const [row, cells] of round.#rows) {
-      for (const [column, values] of cells) for (const value of values) this.note(row, column, value)
-    }
+    for (const [row, column, values] of round.cells()) for (const value of values) this.note(row, column, value)
   }
 
   /** In Markdown; columns without a figure are left out. */

@@ -1,58 +1,81 @@
-/** What the table is measured in: brokers that wait side by side, and parts that take a few seconds each, in any order and as often as one likes. */
-import { tempDir } from '../../test/support/temp-dir.ts'
-import { compile } from '../compile.ts'
-import { buildPaced, writtenFile } from '../pace.ts'
-import { buildClient } from '../rdkafka.ts'
-import { measureBesideReader } from './beside-reader.ts'
-import { startBrokers } from './brokers.ts'
-import { buildWalrus, measureEmbedded } from './embedded.ts'
-import { Figures } from './figures.ts'
-import { measureFootprint } from './footprint.ts'
-import { measurePartitions } from './many-partitions.ts'
-import { measureSmallCommits } from './small-commits.ts'
-import { loads, measureCold, measureEven, measureThroughput, type Tools, warmUp } from './throughput.ts'
+/** The parts of the table, in the order in which they run. Parts that follow each other share their brokers, which start and warm up once. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Bulk, measureCold, measureLarge, measureTls } from '../loads/bulk.ts'
+import type { Checkout, Deployment } from '../loads/deployments.ts'
+import { javaGroup, javaProducer } from '../loads/java.ts'
+import { singleRecords } from '../loads/kafkajs.ts'
+import type { Load } from '../loads/load.ts'
+import { fetchOver } from '../loads/sessions.ts'
+import { during, measureInTurns, type Opened, openLoad } from '../loads/turns.ts'
+import { columns } from './figures.ts'
+import { runProgram } from './programs.ts'
 
-export interface Parts extends AsyncDisposable {
-  readonly run: Readonly<Record<PartName, (figures: Figures) => Promise<void>>>
+export interface PartRun extends Bulk {
+  /** With as many nodes as the part wants. */
+  readonly deployments: readonly Deployment[]
+  readonly checkouts: readonly Checkout[]
+  readonly hasKafka: boolean
+  /** Aborted when the part has taken too long. */
+  readonly signal: AbortSignal
 }
 
-const seconds = { commits: 3, reader: 3, partitions: 5, embedded: 2 }
+export interface Part {
+  readonly name: string
+  /** 0 where it starts its own brokers. */
+  readonly nodes: number
+  /** About, with five rounds on two idle cores. */
+  readonly seconds: number
+  measure(run: PartRun): Promise<void>
+}
 
-export const partNames = [
-  ...(['large', 'small', 'even', 'cold', 'commits', 'reader', 'footprint', 'embedded', 'partitions'] as const),
+/** The first load also warms up the code that all loads share. */
+const ordinary = {
+  java: (run: PartRun) => measureLoad(javaProducer, run, { warmSeconds: 25, turnSeconds: 4 }),
+  kafkajs: (run: PartRun) => measureLoad(singleRecords, run, { warmSeconds: 12, turnSeconds: 3 }),
+  group: (run: PartRun) => measureLoad(javaGroup, run, { warmSeconds: 8, turnSeconds: 2 }),
+}
+
+export const parts: readonly Part[] = [
+  { name: 'java', nodes: 1, seconds: 140, measure: ordinary.java },
+  { name: 'kafkajs', nodes: 1, seconds: 90, measure: ordinary.kafkajs },
+  { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },
+  { name: 'fetch', nodes: 1, seconds: 60, measure: measureFetches },
+  { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
+  { name: 'java-3', nodes: 3, seconds: 160, measure: ordinary.java },
+  { name: 'kafkajs-3', nodes: 3, seconds: 95, measure: ordinary.kafkajs },
+  { name: 'large-3', nodes: 3, seconds: 70, measure: run => measureLarge(run.deployments, run) },
+  { name: 'group-3', nodes: 3, seconds: 90, measure: ordinary.group },
+  { name: 'tls', nodes: 0, seconds: 75, measure: run => measureTls(run.checkouts, run) },
+  { name: 'diskless', nodes: 0, seconds: 110, measure: measureDiskless },
+  { name: 'queues', nodes: 0, seconds: 80, measure: measureQueues },
 ]
-export type PartName = (typeof partNames)[number]
 
-/** Null, after a word about it, where the clients cannot be compiled. */
-export async function openParts(release: string | undefined): Promise<Parts | null> {
+async function measureLoad(
+  load: Load,
+  run: PartRun,
+  times: { readonly warmSeconds: number; readonly turnSeconds: number },
+) {
+  const { deployments, rounds, scale, figures } = run
   await using stack = new AsyncDisposableStack()
-  const producer = stack.use(await buildClient('producer'))
-  const consumer = stack.use(await buildClient('consumer'))
-  const paced = stack.use(await buildPaced())
-  const pacedLibrdkafka = stack.use(await compile('rdkafka-paced', ['rdkafka']))
-  const floor = stack.use(await compile('floor'))
-  const throwaway = stack.use(await compile('throwaway'))
-  if (producer === null || consumer === null || paced === null) return null
-  if (pacedLibrdkafka === null || floor === null || throwaway === null) return null
-  const file = await writtenFile(stack.use(await tempDir()).path)
-  const tools: Tools = { producer, consumer, paced, pacedLibrdkafka, floor, throwaway, file }
-  const walrus = buildWalrus()
-  const brokers = stack.use(await startBrokers(release))
-  await warmUp(brokers, tools)
-  await measureEmbedded(null, seconds.embedded, new Figures())
-  const opened = stack.move()
-  return {
-    run: {
-      large: figures => measureThroughput(loads[0], brokers, tools, figures),
-      small: figures => measureThroughput(loads[1], brokers, tools, figures),
-      even: figures => measureEven(brokers, tools, figures),
-      cold: figures => measureCold(brokers, tools, figures),
-      commits: figures => measureSmallCommits(brokers, tools, seconds.commits, figures),
-      reader: figures => measureBesideReader(brokers, tools, seconds.reader, figures),
-      footprint: measureFootprint,
-      embedded: figures => measureEmbedded(walrus, seconds.embedded, figures),
-      partitions: figures => measurePartitions(seconds.partitions, figures),
-    },
-    [Symbol.asyncDispose]: () => opened.disposeAsync(),
+  const all: Opened[] = []
+  for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
+  // A JVM needs longer, and the cores to itself.
+  for (const [isKafka, some] of Map.groupBy(all, ({ deployment }) => deployment.column === columns.kafka)) {
+    await during(some, () => sleep(times.warmSeconds * 1000 * scale * (isKafka ? 1.5 : 1)))
   }
+  await measureInTurns(all, { rounds, turnMs: Math.max(times.turnSeconds * scale, 1) * 1000 }, figures)
+  await Promise.all(all.map(({ clients }) => clients.verify()))
+}
+
+async function measureFetches(run: PartRun): Promise<void> {
+  for (const partitions of [10, 1000]) await measureLoad(fetchOver(partitions), run, { warmSeconds: 4, turnSeconds: 1 })
+}
+
+function measureDiskless({ scale, figures, signal }: PartRun): Promise<void> {
+  return runProgram('diskless', ['cost', '--gb', String(scale)], figures, signal)
+}
+
+function measureQueues({ scale, rounds, hasKafka, figures, signal }: PartRun): Promise<void> {
+  const systems = hasKafka ? [] : ['tidelog']
+  return runProgram('share', [...systems, '--rounds', String(rounds), '--scale', String(scale * 0.7)], figures, signal)
 }

@@ -12,8 +12,8 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from '../../test/support/tidelog.ts'
 import { findTool } from '../../test/support/tools.ts'
 import { eventually } from '../../test/support/waiting.ts'
-import { type Column, columns } from './figures.ts'
-import { insideEnv, Looks } from './look-inside.ts'
+import { type Column, columns } from '../table/figures.ts'
+import { insideEnv, Looks } from '../table/look-inside.ts'
 import { type Publisher, startNats, startRedis } from './publishers.ts'
 
 /** One that speaks Kafka's protocol. */

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { percentilesOf } from '../../src/cli/bench/percentiles.ts'
 import { type Pace, paceLibrdkafka, type Sample } from '../pace.ts'
+import { type Column, columns, type Figures } from '../table/figures.ts'
 import { type Brokers, createTopic, deleteTopic } from './brokers.ts'
-import { type Column, columns, type Figures } from './figures.ts'
 import type { Tools } from './throughput.ts'
 import { startThrowaway, throwawayTopic } from './throwaway.ts'
 

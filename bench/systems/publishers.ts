@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { steadyPort } from '../../test/support/tidelog.ts'
 import { findTool } from '../../test/support/tools.ts'
 import { eventually, within } from '../../test/support/waiting.ts'
-import { type Column, columns } from './figures.ts'
+import { type Column, columns } from '../table/figures.ts'
 
 const startMsMax = 20_000
 const answerMsMax = 10_000

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { p99 } from '../pace.ts'
 import { makeIdle } from '../process.ts'
+import { columns, type Figures } from '../table/figures.ts'
 import { type Broker, type Brokers, createTopic, deleteTopic } from './brokers.ts'
-import { columns, type Figures } from './figures.ts'
 import { besideTidelog, cold, forgetFiles, type Tools } from './throughput.ts'
 
 export const besideReader = {

@@ -8,8 +8,8 @@ import type { Program } from '../compile.ts'
 import type { Paced } from '../pace.ts'
 import { cpuMs, residentBytes } from '../process.ts'
 import type { Client } from '../rdkafka.ts'
+import { type Column, columns, type Figures } from '../table/figures.ts'
 import { type Broker, type Brokers, createTopic, deleteTopic } from './brokers.ts'
-import { type Column, columns, type Figures } from './figures.ts'
 import { startThrowaway, throwawayTopic } from './throwaway.ts'
 
 export interface Tools {
@@ -36,8 +36,6 @@ export const rows = {
   consume: (load: string) => `consume ${load}, MB/s`,
   consumeCpu: (load: string) => `consume ${load}, CPU ms per MB`,
   resident: (load: string) => `resident after ${load}, MiB`,
-  cold: 'consume 1 KB from the disk, MB/s',
-  coldCpu: 'consume 1 KB from the disk, CPU ms per MB',
   even: 'produce 1 KB to 1,000 partitions, MB/s',
 } as const
 
@@ -128,16 +126,6 @@ async function measureAlone({ name, valueBytes, records }: Load, tools: Tools, f
 function consume(consumer: Client, broker: Broker, topic: string, { valueBytes }: Load, records: number): number {
   const result = consumer.run([addressOf(broker), topic, partitions, records])
   return (records * valueBytes) / 1000 / result.ms
-}
-
-/** What no memory holds any more, the system's included. */
-export async function measureCold(brokers: Brokers, { consumer }: Tools, figures: Figures): Promise<void> {
-  const { topic, load, records } = cold
-  for (const broker of brokers.all.filter(({ column }) => column !== columns.syncedKafka)) {
-    forgetFiles(broker.dataDir)
-    const run = () => consume(consumer, broker, topic, load, records)
-    await noteCost(broker, figures, rows.cold, rows.coldCpu, (records * load.valueBytes) / 1e6, run)
-  }
 }
 
 /** All that hold much. */

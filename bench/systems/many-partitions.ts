@@ -9,7 +9,7 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
 import { type Pace, p99, type Sample } from '../pace.ts'
 import { cpuMs } from '../process.ts'
-import { columns, type Figures } from './figures.ts'
+import { columns, type Figures } from '../table/figures.ts'
 
 const topicPartitions = 1_000
 const everyMs = 5

@@ -5,7 +5,7 @@ import { openLog } from '../../src/index.ts'
 import { root } from '../../test/support/source.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { findTool } from '../../test/support/tools.ts'
-import { columns, type Figures } from './figures.ts'
+import { columns, type Figures } from '../table/figures.ts'
 
 export const embeddedRow = (writers: number) => `embedded log, writers: ${writers}, records/s`
 

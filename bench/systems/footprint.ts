@@ -6,8 +6,8 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
 import { produceFirst } from '../first-record.ts'
 import { residentBytes } from '../process.ts'
+import { type Column, columns, type Figures } from '../table/figures.ts'
 import { whyNoKafka } from './brokers.ts'
-import { type Column, columns, type Figures } from './figures.ts'
 
 export const footprint = { start: 'start to the first record, s', idle: 'resident when idle, MiB' } as const
 

@@ -1,0 +1,204 @@
+/** Loads of 1 KB records in batches of a megabyte, as fast as librdkafka sends and reads them: on three nodes, from the disk, and inside TLS. */
+import { execFile } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { TestAuthority, tlsFlags } from '../../test/support/certificates.ts'
+import { tempDir } from '../../test/support/temp-dir.ts'
+import { buildClient, type Client } from '../rdkafka.ts'
+import { forgetFiles } from '../systems/throughput.ts'
+import { Figures } from '../table/figures.ts'
+import { addressOf, type Checkout, createTopic, type Deployment, deleteTopic, deployTidelog } from './deployments.ts'
+import { expectAllConsumed } from './load.ts'
+import { usedCpuMs } from './meter.ts'
+import { takeTurns } from './turns.ts'
+
+export interface Bulk {
+  readonly rounds: number
+  /** Of sizes and times; less than 1 only to check that a part works. */
+  readonly scale: number
+  readonly figures: Figures
+}
+
+const rowsOf = (name: string) => ({ cpu: `${name}: CPU ms per MB`, rate: `${name}: MB/s` })
+const bothRows = (how: string) => ({ produce: rowsOf(`produce, ${how}`), consume: rowsOf(`consume, ${how}`) })
+
+export const bulkRows = {
+  large: rowsOf('large batches, 3 nodes'),
+  cold: rowsOf('cold reads'),
+  clear: bothRows('plaintext'),
+  tls: bothRows('TLS'),
+} as const
+
+const partitions = 6
+const valueBytes = 1000
+/** By then tidelog has written what was produced to its segment files. */
+const settleMs = 3_000
+const clientSecondsMax = 120
+/** Fits in the log cache. */
+const turnMegabytes = 200
+
+/** One deployment, and how clients reach it. */
+interface Way {
+  readonly deployment: Deployment
+  readonly address: string
+  readonly settings?: Readonly<Record<string, string>>
+}
+
+interface Moved {
+  readonly records: number
+  readonly ms: number
+}
+
+export async function measureLarge(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+  await using clients = await BulkClients.build()
+  const ways = deployments.map(deployment => ({ deployment, address: addressOf(deployment) }))
+  const records = recordsIn(turnMegabytes * bulk.scale)
+  for (const { deployment } of ways) await createTopic(deployment, 'large', partitions)
+  await inTurns(ways, bulk, settleMs, () => bulkRows.large, {
+    move: way => clients.produce(way, 'large', records),
+    // What Kafka has not synced must not burden the next turn.
+    before: () => run('sync'),
+  })
+  for (const way of ways) {
+    await clients.consume(way, 'large', records * (bulk.rounds + 1))
+    await deleteTopic(way.deployment, 'large')
+  }
+}
+
+/** Neither the log cache nor the page cache has the records. */
+export async function measureCold(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+  await using clients = await BulkClients.build()
+  const ways = deployments.map(deployment => ({ deployment, address: addressOf(deployment) }))
+  const records = recordsIn(3 * turnMegabytes * bulk.scale)
+  // The second topic pushes the first out of the log cache.
+  const topics = { cold: records, later: records / 2 }
+  for (const way of ways) {
+    for (const [topic, count] of Object.entries(topics)) {
+      await createTopic(way.deployment, topic, partitions)
+      await clients.produce(way, topic, count)
+    }
+  }
+  await sleep(settleMs)
+  await inTurns(ways, bulk, 0, () => bulkRows.cold, {
+    move: way => clients.consume(way, 'cold', records),
+    before: async ({ deployment }) => {
+      for (const { dataDir } of deployment.nodes) forgetFiles(dataDir)
+    },
+  })
+  for (const { deployment } of ways) for (const topic of Object.keys(topics)) await deleteTopic(deployment, topic)
+}
+
+/** Each checkout has two equal brokers: one is used in plaintext, and the other with TLS 1.3, SCRAM and ACL checks. */
+export async function measureTls(checkouts: readonly Checkout[], bulk: Bulk): Promise<void> {
+  await using stack = new AsyncDisposableStack()
+  const clients = stack.use(await BulkClients.build())
+  const authority = await TestAuthority.make(stack.use(await tempDir()).path)
+  const flags = tlsFlags(await authority.files('node'))
+  const ways: Way[] = []
+  for (const checkout of checkouts) {
+    const deploy = async () =>
+      stack.use(await deployTidelog({ ...checkout, flags, set: { ...checkout.set, ...bothListeners }, env }, 1))
+    const [clear, secure] = [await deploy(), await deploy()]
+    const address = `127.0.0.1:${secure.tidelogs[0]?.portOf('SECURE')}`
+    const settings = { ...login, 'ssl.ca.location': authority.caFile }
+    ways.push({ deployment: clear, address: addressOf(clear) }, { deployment: secure, address, settings })
+  }
+  const rows = ({ settings }: Way) => (settings === undefined ? bulkRows.clear : bulkRows.tls)
+  const records = recordsIn(turnMegabytes * bulk.scale)
+  // Two turns fill the log cache, which is dearer than using its memory again.
+  for (const way of ways) {
+    for (const topic of ['old', 'new']) await createTopic(way.deployment, topic, partitions)
+    await clients.produce(way, 'old', records)
+  }
+  await inTurns(ways, bulk, settleMs, way => rows(way).produce, { move: way => clients.produce(way, 'old', records) })
+  for (const way of ways) {
+    await clients.consume(way, 'old', records * (bulk.rounds + 2))
+    await clients.produce(way, 'new', records)
+  }
+  await sleep(settleMs)
+  // From the log cache. One pass is too short for the kernel's count of CPU time.
+  const twice = async (way: Way) => {
+    const [first, second] = [await clients.consume(way, 'new', records), await clients.consume(way, 'new', records)]
+    return { records: 2 * records, ms: first.ms + second.ms }
+  }
+  await inTurns(ways, bulk, 0, way => rows(way).consume, { move: twice })
+}
+
+const env = { TIDELOG_FIRST_USER: 'admin:open sesame' }
+const bothListeners = {
+  listeners: 'CLEAR://127.0.0.1:0,SECURE://127.0.0.1:0',
+  'listener.security.protocol.map': 'CLEAR:PLAINTEXT,SECURE:SASL_SSL',
+  'super.users': 'User:ANONYMOUS',
+}
+const login = {
+  'security.protocol': 'sasl_ssl',
+  'sasl.mechanisms': 'SCRAM-SHA-256',
+  'sasl.username': 'admin',
+  'sasl.password': 'open sesame',
+}
+
+/** The producer sends thousands. */
+const recordsIn = (megabytes: number) => Math.ceil(megabytes / 2) * 2000
+
+/** A first round warms up. */
+function inTurns(
+  ways: readonly Way[],
+  { rounds, figures }: Bulk,
+  settleMs: number,
+  rows: (way: Way) => ReturnType<typeof rowsOf>,
+  { move, before }: { move(way: Way): Promise<Moved>; before?(way: Way): Promise<unknown> },
+): Promise<void> {
+  return takeTurns(ways, { rounds: rounds + 1, settleMs }, async (way, round) => {
+    await before?.(way)
+    const { deployment } = way
+    const beforeMs = usedCpuMs(deployment)
+    const { records, ms } = await move(way)
+    const cpuMs = usedCpuMs(deployment) - beforeMs
+    const megabytes = (records * valueBytes) / 1e6
+    const into = round === 0 ? new Figures() : figures
+    into.note(rows(way).rate, deployment.column, (megabytes / ms) * 1000)
+    return lateMs => into.note(rows(way).cpu, deployment.column, (cpuMs + lateMs) / megabytes)
+  })
+}
+
+const run = promisify(execFile)
+
+class BulkClients implements AsyncDisposable {
+  readonly #producer: Client
+  readonly #consumer: Client
+
+  private constructor(producer: Client, consumer: Client) {
+    this.#producer = producer
+    this.#consumer = consumer
+  }
+
+  static async build(): Promise<BulkClients> {
+    const [producer, consumer] = [await buildClient('producer'), await buildClient('consumer')]
+    if (producer === null || consumer === null) throw new Error('the librdkafka clients cannot be compiled')
+    return new BulkClients(producer, consumer)
+  }
+
+  async produce(way: Way, topic: string, records: number): Promise<Moved> {
+    const moved = await this.#run(this.#producer, way, [topic, partitions, valueBytes, clientSecondsMax, records])
+    if (moved.records !== records)
+      throw new Error(`${way.deployment.column} took ${moved.records} of ${records} records`)
+    return moved
+  }
+
+  async consume(way: Way, topic: string, records: number): Promise<Moved> {
+    const moved = await this.#run(this.#consumer, way, [topic, partitions, records])
+    expectAllConsumed(moved.records, records)
+    return moved
+  }
+
+  async #run({ path }: Client, { address, settings = {} }: Way, args: readonly (string | number)[]): Promise<Moved> {
+    const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
+    const options = { env: { ...process.env, CLIENT_SETTINGS: lines.join('\n') }, timeout: clientSecondsMax * 2000 }
+    return JSON.parse((await run(path, [address, ...args.map(String)], options)).stdout)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#producer[Symbol.asyncDispose]()
+    await this.#consumer[Symbol.asyncDispose]()
+  }
+}
