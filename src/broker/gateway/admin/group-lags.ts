@@ -55,7 +55,7 @@ export async function groupLags(parts: LagParts, listed: readonly ListedGroup[])
   const extents = await extentsOf(parts, [...new Set([...reports.values()].flatMap(partitionsOf))])
   return listed.map(({ groupId: id, type, state }) => {
     const reported = reports.get(id)
-    if (reported === undefined) return { id, type, state, members: null, topics: [], dead: null, ...unknownLag }
+    if (reported === undefined) return { id, type, state, members: null, topics: [], jobs: null, ...unknownLag }
     const topics = positionsOf(reported, extents)
     return {
       id,
@@ -63,8 +63,7 @@ export async function groupLags(parts: LagParts, listed: readonly ListedGroup[])
       state,
       members: reported.members.length,
       topics: topics.map(({ topic, lag, lagSeconds }) => ({ topic, lag, lagSeconds })),
-      dead: type === 'share' ? sumOf(reported.queues.map(({ dead }) => dead)) : null,
-      ...groupLagOf(reported, topics),
+      ...groupTotalsOf(reported, topics),
     }
   })
 }
@@ -79,7 +78,7 @@ export async function groupPositions(
   const { view, members } = reported
   const { type = 'classic', state, protocol } = view.described
   const topics = positionsOf(reported, await extentsOf(parts, partitionsOf(reported)))
-  return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupLagOf(reported, topics) }
+  return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupTotalsOf(reported, topics) }
 }
 
 async function report(parts: LagParts, groupId: string, lookUps: LookUps): Promise<Reported | 'LOADING' | null> {
@@ -129,7 +128,7 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
       }
       const counts = queue?.partitions[store.index]
       if (counts !== undefined)
-        return { ...place, offset: counts.startOffset, jobs: jobsOf(counts), ...backlogOf(counts) }
+        return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...backlogOf(counts) }
       const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
       if (offset === null || place.end === null) return { ...place, offset, jobs: null, ...unknownLag }
       const lag = Math.max(place.end - offset, 0)
@@ -138,12 +137,19 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
     const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
     // As in Kafka's tools, a partition without a committed offset adds nothing: the consumer may start at either end.
     const counted = positions.filter(({ offset, jobs }) => offset !== null || jobs !== null)
-    return { topic, positions, jobs: queue === undefined ? null : jobsOf(queue), problem, ...totalOf(counted) }
+    return { topic, positions, jobs: queue === undefined ? null : jobsOf([queue]), problem, ...totalOf(counted) }
   })
 }
 
-function groupLagOf({ view }: Reported, topics: readonly TopicPositions[]): Lag {
-  if (view.leftOut > 0) return unknownLag
+function groupTotalsOf(
+  { view, queues }: Reported,
+  topics: readonly TopicPositions[],
+): Pick<GroupLag, 'jobs' | keyof Lag> {
+  const jobs = view.described.type === 'share' ? jobsOf(queues) : null
+  return { jobs, ...(view.leftOut > 0 ? unknownLag : lagOver(topics)) }
+}
+
+function lagOver(topics: readonly TopicPositions[]): Lag {
   return totalOf(
     topics.filter(({ positions, jobs }) => jobs !== null || positions.some(({ offset }) => offset !== null)),
   )
@@ -160,8 +166,17 @@ function totalOf(lags: readonly Lag[]): Lag {
   }
 }
 
-function jobsOf({ ready, locked, delayed, blocked, dead, expired, deadLettersWaiting }: ShownCounts): JobCounts {
-  return { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting }
+function jobsOf(all: readonly ShownCounts[]): JobCounts {
+  const sum = (name: keyof JobCounts) => sumOf(all.map(counts => counts[name]))
+  return {
+    ready: sum('ready'),
+    locked: sum('locked'),
+    delayed: sum('delayed'),
+    blocked: sum('blocked'),
+    dead: sum('dead'),
+    expired: sum('expired'),
+    deadLettersWaiting: sum('deadLettersWaiting'),
+  }
 }
 
 function backlogOf({ ready, locked, delayed, blocked, deadLettersWaiting, oldestAgeMs }: ShownCounts): Lag {

@@ -12,7 +12,7 @@ import { alterIncrementally } from '../../handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../../request/context.ts'
 import { storageNodeCount } from '../../request/replica-placement.ts'
 import type { Done } from '../gateway.ts'
-import { done, outcomeOf, outdated, refuseStale, type SeenTopic, topicFor } from './requests.ts'
+import { done, outcomeOf, outdated, refusalOf, refuseStale, type SeenTopic, topicFor } from './requests.ts'
 import type { ConfigChange, ShownConfig, TopicConfigs } from './types.ts'
 
 const sources = { 1: 'topic', 2: 'node', 3: 'cluster', 4: 'broker', 5: 'default' } as const satisfies Record<
@@ -43,7 +43,8 @@ export async function describeConfigs(context: RequestContext, name: string): Pr
     readOnly,
     help: doc,
   }))
-  return { ...done, id: topicIdText(topic.id), configs }
+  const editable = refusalOf(context, accessRules.incrementalAlterConfigs, name) === null
+  return { ...done, id: topicIdText(topic.id), configs, editable }
 }
 
 export async function changeConfigs(

@@ -16,8 +16,8 @@ export interface GroupLag extends Lag {
   /** Null if the coordinator did not respond in time. `topics` is empty then. */
   readonly members: number | null
   readonly topics: readonly (Lag & { readonly topic: string })[]
-  /** Of a queue: its dead jobs. */
-  readonly dead: number | null
+  /** Null unless the group is a queue. */
+  readonly jobs: JobCounts | null
 }
 
 export interface GroupSummaries {
@@ -68,7 +68,7 @@ export interface TopicSummaries {
 export interface TopicDetails extends TopicSummary {
   readonly groupsComplete: boolean
   /** What the caller's ACLs allow. */
-  readonly may: Readonly<Record<'describeConfigs' | 'alterConfigs' | 'addPartitions' | 'delete', boolean>>
+  readonly may: Readonly<Record<'addPartitions' | 'delete', boolean>>
   /** False for a topic that is only compacted, and for internal ones. */
   readonly trimmable: boolean
 }
@@ -105,6 +105,8 @@ export interface ShownConfig {
 export interface TopicConfigs {
   readonly id: string
   readonly configs: readonly ShownConfig[]
+  /** Whether the caller's ACLs allow changes. */
+  readonly editable: boolean
 }
 
 /** Both are the topic's own value, and null where it has none. The change is refused unless `from` is still true. */
@@ -189,6 +191,7 @@ export interface GroupDetails extends Lag {
   readonly protocol: string
   readonly members: readonly Member[]
   readonly topics: readonly TopicPositions[]
+  readonly jobs: JobCounts | null
   /** Positions that there was no room for. */
   readonly leftOut: number
   readonly deadLetterTopic: string | null

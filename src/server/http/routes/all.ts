@@ -2,9 +2,10 @@
 import { apiRoutes } from '../api.ts'
 import * as cluster from '../cluster/routes.ts'
 import type { ReadRoutes } from '../read-route.ts'
+import * as topics from '../topics/routes.ts'
 import type { WriteRoutes } from '../writes/route.ts'
 
-const subjects: readonly { readonly reads?: ReadRoutes; readonly writes?: WriteRoutes }[] = [cluster]
+const subjects: readonly { readonly reads?: ReadRoutes; readonly writes?: WriteRoutes }[] = [cluster, topics]
 
 export const reads: ReadRoutes = Object.assign({}, ...subjects.map(subject => subject.reads))
 export const readPaths = Object.keys({ ...apiRoutes, ...reads })

@@ -1,0 +1,91 @@
+/** Reads the queries and bodies of the routes for topics and groups, and turns the gateway's refusals into responses. */
+import type { Target } from '../../../broker/gateway/admin/types.ts'
+import type { Done } from '../../../broker/gateway/gateway.ts'
+import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import type { Query } from '../paging.ts'
+import { HttpProblem, type ProblemCode } from '../problem.ts'
+import { numberIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
+
+export const partitionsMax = 10_000
+export const targetNames = ['earliest', 'latest', 'time', 'offset', 'shift'] as const
+
+export function queryIn<Name extends string>(query: Query, known: readonly Name[]): Partial<Record<Name, string>> {
+  const given = objectIn(query, 'the query', known)
+  for (const name of known) if (Array.isArray(given[name])) throw wrongField(name, 'is given more than once')
+  return given as Partial<Record<Name, string>>
+}
+
+export function choiceIn<T extends string>(text: string | undefined, name: string, choices: readonly T[]): T {
+  const choice = text === undefined ? choices[0] : choices.find(one => one === text)
+  if (choice === undefined) throw wrongField(name, `must be one of ${choices.join(', ')}`)
+  return choice
+}
+
+export function integerIn(text: string | undefined, name: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  const number = /^-?\d{1,16}$/.test(text ?? '') ? Number(text) : Number.NaN
+  if (number >= min && number <= max) return number
+  throw wrongField(name, `must be a whole number from ${min} to ${max}`)
+}
+
+export interface Window {
+  readonly skip: number
+  readonly limit: number
+}
+
+export function windowIn({ skip = '0', limit = '100' }: Partial<Record<keyof Window, string>>): Window {
+  return { skip: integerIn(skip, 'skip', 0), limit: integerIn(limit, 'limit', 1, 1_000) }
+}
+
+export const within = <T>(all: readonly T[], { skip, limit }: Window) => all.slice(skip, skip + limit)
+
+export function targetIn(query: Partial<Record<'to' | 'value', string>>, names: readonly Target['to'][]): Target {
+  const to = choiceIn(query.to ?? '', 'to', names)
+  if (to !== 'earliest' && to !== 'latest')
+    return { to, value: integerIn(query.value, 'value', to === 'shift' ? -Number.MAX_SAFE_INTEGER : 0) }
+  if (query.value !== undefined) throw wrongField('value', `does not go with to=${to}`)
+  return { to }
+}
+
+export function indexesIn(text: string | undefined): number[] | undefined {
+  return text?.split(',').map(one => integerIn(one, 'each of partitions', 0, 2 ** 31 - 1))
+}
+
+export function wholeIn(value: unknown, field: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  const number = numberIn(value, field, min)
+  if (number === undefined) throw wrongField(field, 'is missing')
+  if (number > max) throw wrongField(field, `must be at most ${max}`)
+  return number
+}
+
+/** Null must be written out: a forgotten field must not reset a config. */
+export const textOrNullIn = (value: unknown, field: string) => (value === null ? null : textIn(value, field))
+
+type Refusal = readonly [ProblemCode, hint: string]
+
+const byError: Partial<Readonly<Record<KafkaErrorName, Refusal>>> = {
+  INVALID_UPDATE_VERSION: ['CONFLICT', 'look at the current state, and decide again'],
+  TOPIC_ALREADY_EXISTS: ['CONFLICT', 'choose another name'],
+  NON_EMPTY_GROUP: ['CONFLICT', 'stop its consumers first'],
+  GROUP_ID_NOT_FOUND: ['UNKNOWN_GROUP', '/api/v1/groups lists the groups'],
+  THROTTLING_QUOTA_EXCEEDED: ['TOO_MANY', 'controller_mutation_rate limits such changes; try again later'],
+}
+
+const byKind: Partial<Readonly<Record<RefusalKind, Refusal>>> = {
+  denied: ['NOT_ALLOWED', 'ask an administrator for that ACL'],
+  unknownTopic: ['UNKNOWN_TOPIC', '/api/v1/topics lists the topics'],
+  unavailable: ['UNAVAILABLE', 'try again in a moment'],
+  failed: ['FAILED', "see the broker's log"],
+}
+
+/** What the gateway returned, without `error`. Throws its refusal. */
+export async function resultOf<T extends object>(work: Promise<Done<T>>): Promise<Omit<T, 'error'>> {
+  const outcome = await work
+  if (outcome.error === 'NONE') {
+    const { error: _, ...result } = outcome
+    return result as Omit<T, 'error'>
+  }
+  const [code, hint] = byError[outcome.error] ??
+    byKind[kindOfRefusal(outcome.error)] ?? ['BAD_REQUEST', 'correct it and try again']
+  throw new HttpProblem(code, outcome.message.slice(0, 2_000), hint)
+}

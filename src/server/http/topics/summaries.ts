@@ -1,0 +1,204 @@
+/** The rows of the console's lists of topics and groups, and the head of each one's page. */
+import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
+import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
+import { groupLags, groupPositions, type LagParts } from '../../../broker/gateway/admin/group-lags.ts'
+import { done } from '../../../broker/gateway/admin/requests.ts'
+import type {
+  GroupDetails,
+  GroupLag,
+  GroupSummaries,
+  PartitionSummaries,
+  TopicDetails,
+  TopicSummaries,
+  TopicSummary,
+} from '../../../broker/gateway/admin/types.ts'
+import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
+import type { RequestContext } from '../../../broker/request/context.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
+import type { Topic } from '../../../engine/api/storage.ts'
+import type { Query } from '../paging.ts'
+import { HttpProblem } from '../problem.ts'
+import { breathe, type Seen } from '../subject.ts'
+import { choiceIn, queryIn, resultOf, windowIn, within } from './asked.ts'
+
+export const topicOrders = bothWays([
+  'name',
+  'partitions',
+  'bytes',
+  'records',
+  'recordsInPerSecond',
+  'bytesOutPerSecond',
+  'lastWriteMs',
+  'lag',
+])
+export const groupOrders = bothWays(['name', 'members', 'lag', 'lagSeconds'])
+export const groupKinds = ['all', 'consumers', 'queues'] as const
+
+/** Of the groups in a topic's row, and of the topics in a group's. */
+const namedInRowMax = 3
+/** Partitions that are summed up without a pause. */
+const stepMax = 500
+
+export function lagPartsOf(seen: Seen): LagParts {
+  return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, nodeId: seen.engine().nodeId }
+}
+
+export async function listTopics(seen: Seen, given: Query): Promise<TopicSummaries> {
+  const query = queryIn(given, ['contains', 'internal', 'sort', 'skip', 'limit'])
+  const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', topicOrders)]
+  const withInternal = choiceIn(query.internal, 'internal', ['false', 'true']) === 'true'
+  const matches = matcherOf(query.contains)
+  const all = seen
+    .see()
+    .topics()
+    .filter(({ name, internal }) => (withInternal || !internal) && matches(name))
+  // In order of name, only the page has to be summed up.
+  const isByName = order === 'name' || order === '-name'
+  const { rows, groupsComplete } = await summarize(seen, isByName ? within(byName(all, order), window) : all)
+  const topics = isByName ? rows : within(rows.sort(byFigure(order)), window)
+  const facts = await fromContext(seen, ({ parts: { access, configs }, principal }) => ({
+    mayCreate:
+      access.check(principal, clusterRule('CREATE'), clusterResource) ||
+      (access.checkAny?.(principal, accessRules.createTopics) ?? true),
+    hasStore: configs.hasStore,
+  }))
+  return { topics, total: all.length, groupsComplete, ...facts }
+}
+
+export async function describeTopic(seen: Seen, name: string): Promise<TopicDetails> {
+  const topic = await topicOf(seen, name)
+  const { rows, groupsComplete } = await summarize(seen, [topic])
+  const gateway = seen.gateway()
+  const may = {
+    addPartitions: gateway.refusal(accessRules.createPartitions, name) === null,
+    delete: gateway.refusal(accessRules.deleteTopics, name) === null,
+  }
+  return { ...(rows[0] as TopicSummary), groupsComplete, may, trimmable: whyNotTrimmed(topic) === null }
+}
+
+export async function listPartitions(seen: Seen, name: string, query: Query): Promise<PartitionSummaries> {
+  const window = windowIn(queryIn(query, ['skip', 'limit']))
+  const { partitions } = await topicOf(seen, name)
+  const page = within(partitions, window)
+  const extents = await extentsOf(lagPartsOf(seen), page)
+  return { partitions: page.map(partition => summaryOf(partition, extents)), total: partitions.length }
+}
+
+export async function listGroups(seen: Seen, given: Query): Promise<GroupSummaries> {
+  const query = queryIn(given, ['contains', 'kind', 'topic', 'sort', 'skip', 'limit'])
+  const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', groupOrders)]
+  const kind = choiceIn(query.kind, 'kind', groupKinds)
+  const matches = matcherOf(query.contains)
+  const parts = lagPartsOf(seen)
+  const { isComplete, groups } = await parts.overview.allGroups()
+  const all = groups.filter(
+    ({ groupId, type }) => matches(groupId) && (kind === 'all' || (type === 'share') === (kind === 'queues')),
+  )
+  const { topic } = query
+  const isByName = order === 'name' || order === '-name'
+  if (topic === undefined && isByName) {
+    const page = await groupLags(parts, within(byName(all, order), window))
+    return { groups: page.map(groupRow), total: all.length, complete: isComplete }
+  }
+  const lags = await groupLags(parts, all)
+  const matching = topic === undefined ? lags : lags.flatMap(group => inTopic(group, topic) ?? [])
+  const rows = isByName ? byName(matching, order) : matching.sort(byFigure(order))
+  const complete = isComplete && (topic === undefined || lags.every(isReported))
+  return { groups: within(rows, window).map(groupRow), total: rows.length, complete }
+}
+
+export async function describeGroup(seen: Seen, id: string): Promise<GroupDetails> {
+  const group = await groupPositions(lagPartsOf(seen), id)
+  if (group === 'LOADING')
+    throw new HttpProblem(
+      'NOT_READY',
+      "the group's coordinator is loading or does not respond",
+      'try again in a moment',
+    )
+  if (group === null)
+    throw new HttpProblem('UNKNOWN_GROUP', `there is no group '${id.slice(0, 250)}'`, '/api/v1/groups lists them all')
+  const gateway = seen.gateway()
+  const { name } = await fromContext(seen, ({ parts }) => ({ name: groupConfigOf(parts, id).share.deadLetters?.topic }))
+  const isShown = group.type === 'share' && name !== undefined && gateway.refusal(accessRules.metadata, name) === null
+  const may = {
+    read: gateway.refusal(accessRules.offsetCommit, id) === null,
+    delete: gateway.refusal(accessRules.deleteGroups, id) === null,
+  }
+  return { ...group, deadLetterTopic: isShown ? name : null, may }
+}
+
+async function summarize(seen: Seen, topics: readonly Topic[]) {
+  const parts = lagPartsOf(seen)
+  const partitions = topics.flatMap(topic => topic.partitions)
+  const [extents, activity, { readers, groupsComplete }] = await Promise.all([
+    extentsOf(parts, partitions),
+    seen.broker().activity.ofTopics(topics),
+    readersOf(parts),
+  ])
+  const rows: TopicSummary[] = []
+  let steps = 0
+  for (const topic of topics) {
+    const groups = (readers.get(topic.name) ?? []).map(({ id, lag, lagSeconds }) => ({ id, lag, lagSeconds }))
+    const { lag = null, lagSeconds = null } = groups.sort(byFigure<'lag'>('-lag'))[0] ?? {}
+    const rates = activity.get(topic.id) ?? noActivity
+    const named = groups.slice(0, namedInRowMax)
+    rows.push({ ...sizeOf(topic, extents), ...rates, groups: named, groupCount: groups.length, lag, lagSeconds })
+    steps += topic.partitions.length
+    if (steps < stepMax) continue
+    steps = 0
+    await breathe()
+  }
+  return { rows, groupsComplete }
+}
+
+const noActivity = { recordsInPerSecond: null, bytesInPerSecond: null, bytesOutPerSecond: null, lastWriteMs: null }
+
+/** By topic. */
+async function readersOf(parts: LagParts) {
+  const { isComplete, groups } = await parts.overview.allGroups()
+  const lags = await groupLags(parts, groups)
+  const pairs = lags.flatMap(({ id, topics }) => topics.map(one => ({ id, ...one })))
+  return { readers: Map.groupBy(pairs, ({ topic }) => topic), groupsComplete: isComplete && lags.every(isReported) }
+}
+
+const isReported = ({ members }: GroupLag) => members !== null
+
+/** The group with its lag in that topic alone; null if it does not read the topic. */
+function inTopic(group: GroupLag, name: string): GroupLag | null {
+  const one = group.topics.find(({ topic }) => topic === name)
+  return one === undefined ? null : { ...group, topics: [one], lag: one.lag, lagSeconds: one.lagSeconds }
+}
+
+function groupRow(group: GroupLag): GroupSummaries['groups'][number] {
+  const topics = group.topics.toSorted(byFigure<'lag'>('-lag')).slice(0, namedInRowMax)
+  return { ...group, topics, topicCount: group.topics.length }
+}
+
+/** A minus before the name sorts downwards. */
+function bothWays<const Name extends string>(names: readonly Name[]): readonly (Name | `-${Name}`)[] {
+  return names.flatMap(name => [name, `-${name}` as const])
+}
+
+const byName = <T>(ascending: readonly T[], order: 'name' | '-name') =>
+  order === 'name' ? ascending : ascending.toReversed()
+
+/** Unknown figures come last either way. */
+function byFigure<Name extends string>(order: Name | `-${Name}`) {
+  const [name, sign] = order.startsWith('-') ? [order.slice(1) as Name, -1] : [order as Name, 1]
+  return ({ [name]: a }: Record<Name, number | null>, { [name]: b }: Record<Name, number | null>) =>
+    a === null || b === null ? Number(a === null) - Number(b === null) : sign * (a - b)
+}
+
+function matcherOf(contains = ''): (name: string) => boolean {
+  const wanted = contains.toLowerCase()
+  return name => name.toLowerCase().includes(wanted)
+}
+
+/** Also finds a topic that another node has just created. */
+async function topicOf(seen: Seen, name: string): Promise<Topic> {
+  return (await resultOf(seen.gateway().find(name))).topic
+}
+
+function fromContext<T extends object>(seen: Seen, read: (context: RequestContext) => T) {
+  return resultOf<T>(seen.gateway().withContext('describe', async context => ({ ...done, ...read(context) })))
+}
