@@ -1,0 +1,220 @@
+/**
+ * A topic's configs, with source and help. Edits are collected, and applied after their difference was shown. Each remembers the value
+ * that it was made from: if another user changes that meanwhile, the node refuses the edit until this user has seen the new value.
+ */
+import { useState } from 'preact/hooks'
+import type { ConfigChange, ShownConfig, TopicConfigs } from '../../broker/gateway/admin/types.ts'
+import { apiPath, post } from '../core/api.ts'
+import { bytes, duration, plural } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { useParam } from '../core/router.ts'
+import { Badge } from '../ui/badge.tsx'
+import { Button } from '../ui/button.tsx'
+import { FormDialog } from '../ui/dialog.tsx'
+import { Input, SearchBox, Segmented, Select } from '../ui/form.tsx'
+import { Card } from '../ui/page.tsx'
+import { Empty, Loaded, Notice } from '../ui/state.tsx'
+import { classes, Text } from '../ui/text.tsx'
+import { toast } from '../ui/toast.tsx'
+import { everyMs } from './listing.tsx'
+
+const sources: Readonly<Record<ShownConfig['source'], string>> = {
+  topic: 'this topic',
+  node: 'dynamic, this node',
+  cluster: 'dynamic, cluster',
+  broker: 'broker config',
+  default: 'default',
+}
+
+const ownValue = ({ source, value }: ShownConfig) => (source === 'topic' ? value : null)
+
+export function ConfigsTab({ topic }: { readonly topic: string }) {
+  const loading = useApi<TopicConfigs>(apiPath(['topics', topic, 'configs']), { everyMs })
+  return (
+    <Loaded from={loading}>{data => <Configs key={data.id} topic={topic} {...data} reload={loading.reload} />}</Loaded>
+  )
+}
+
+interface ConfigsProps extends TopicConfigs {
+  readonly topic: string
+  readonly reload: () => void
+}
+
+function Configs({ topic, id, configs, editable, reload }: ConfigsProps) {
+  const [filter, setFilter] = useParam('q')
+  const [scope, setScope] = useParam('show', 'all')
+  const [edits, setEdits] = useState<readonly ConfigChange[]>([])
+  const [isReviewing, setReviewing] = useState(false)
+  const others = (name: string) => edits.filter(edit => edit.name !== name)
+  const changes = edits.filter(({ from, to }) => from !== to).sort((a, b) => a.name.localeCompare(b.name))
+  const shown = configs
+    .filter(({ name, source }) => name.includes(filter.trim().toLowerCase()) && (scope !== 'own' || source === 'topic'))
+    .sort((a, b) => Number(b.source === 'topic') - Number(a.source === 'topic'))
+  const apply = async () => {
+    await post(apiPath(['topics', topic, 'configs']), { id, changes }, { method: 'PATCH' }).finally(reload)
+    setEdits([])
+    toast(`Changed ${plural(changes.length, 'config')} of ${topic}`)
+  }
+  const scopes = [
+    ['all', 'All'],
+    ['own', 'Set for this topic'],
+  ] as const
+  return (
+    <>
+      <div class="toolbar">
+        <SearchBox label="Filter configs" value={filter} onChange={setFilter} />
+        <Segmented<string> label="Configs to show" options={scopes} value={scope} onChange={setScope} />
+      </div>
+      <Card flush>
+        {shown.length === 0 && <Empty icon="search" title="No config matches" />}
+        {shown.map(config => (
+          <Row
+            key={config.name}
+            config={config}
+            editable={editable && !config.readOnly}
+            edit={edits.find(({ name }) => name === config.name)}
+            onEdit={edit => setEdits([...others(config.name), ...(edit === null ? [] : [edit])])}
+          />
+        ))}
+      </Card>
+      {changes.length > 0 && (
+        <div class="pending-changes">
+          <strong>{plural(changes.length, 'change')} not applied yet</strong>
+          <Button onClick={() => setEdits([])}>Discard</Button>
+          <Button kind="primary" changes onClick={() => setReviewing(true)}>
+            Review
+          </Button>
+        </div>
+      )}
+      {isReviewing && (
+        <FormDialog
+          title={`Change configs of ${topic}`}
+          action="Apply"
+          disabled={changes.length === 0}
+          onSubmit={apply}
+          onClose={() => setReviewing(false)}
+        >
+          {changes.length === 0 && <p>The topic has these values already.</p>}
+          {changes.map(change => (
+            <Difference
+              key={change.name}
+              change={change}
+              config={configs.find(({ name }) => name === change.name) as ShownConfig}
+              onSeen={from => setEdits([...others(change.name), { ...change, from }])}
+            />
+          ))}
+        </FormDialog>
+      )}
+    </>
+  )
+}
+
+interface RowProps {
+  readonly config: ShownConfig
+  readonly editable: boolean
+  readonly edit: ConfigChange | undefined
+  readonly onEdit: (edit: ConfigChange | null) => void
+}
+
+function Row({ config, editable, edit, onEdit }: RowProps) {
+  const { name, value, source, help, readOnly } = config
+  const from = ownValue(config)
+  return (
+    <div class={classes('config', edit && 'edited')}>
+      <div>
+        <code>{name}</code>
+        <p class="muted small">{help.split('`').map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>))}</p>
+      </div>
+      {edit === undefined ? (
+        <div class="config-value">
+          <Value name={name} value={value} />
+          <Badge tone={source === 'topic' ? 'info' : 'neutral'}>{readOnly ? 'read-only' : sources[source]}</Badge>
+        </div>
+      ) : (
+        <Editor config={config} edit={edit} onChange={to => onEdit({ ...edit, to })} />
+      )}
+      {editable && (
+        <Button
+          kind="quiet"
+          small
+          changes
+          icon={edit ? 'close' : 'edit'}
+          label={edit ? `Discard the edit of ${name}` : `Edit ${name}`}
+          onClick={() => onEdit(edit ? null : { name, from, to: from })}
+        />
+      )}
+    </div>
+  )
+}
+
+function Editor(props: { config: ShownConfig; edit: ConfigChange; onChange: (to: string | null) => void }) {
+  const { config, edit, onChange } = props
+  const { name, type, oneOf, inherited } = config
+  const value = edit.to ?? inherited ?? ''
+  const choices = type === 'boolean' ? ['true', 'false'] : type === 'list' ? null : oneOf
+  const field = { label: name, hideLabel: true, value, onChange, help: inWords(name, value) }
+  return (
+    <div class="config-editor">
+      {choices === null ? (
+        <Input {...field} mono {...(oneOf && { suggestions: [...oneOf, oneOf.join(',')] })} />
+      ) : (
+        <Select {...field} options={[...new Set([...choices, value])]} />
+      )}
+      <Button disabled={edit.to === null} label={`Reset ${name} to its default`} onClick={() => onChange(null)}>
+        Reset
+      </Button>
+    </div>
+  )
+}
+
+function Difference(props: { change: ConfigChange; config: ShownConfig; onSeen: (from: string | null) => void }) {
+  const { change, config, onSeen } = props
+  const { name, inherited } = config
+  const now = ownValue(config)
+  const side = (label: string, value: string | null) => (
+    <div class={`difference-${label}`}>
+      <span>{label}</span>
+      <Value name={name} value={value ?? inherited} />
+      {value === null && <span class="muted small">inherited</span>}
+    </div>
+  )
+  return (
+    <div class="difference">
+      <code>{name}</code>
+      {side('from', change.from)}
+      {side('to', change.to)}
+      {now !== change.from && (
+        <Notice
+          tone="warning"
+          title="Another user has changed this config."
+          action={
+            <Button small onClick={() => onSeen(now)}>
+              Replace it
+            </Button>
+          }
+        >
+          It is now <Value name={name} value={config.value} />
+        </Notice>
+      )}
+    </div>
+  )
+}
+
+function Value({ name, value }: { readonly name: string; readonly value: string | null }) {
+  if (!value) return <span class="muted">empty</span>
+  const words = inWords(name, value)
+  return (
+    <span>
+      <Text value={value} mono max={200} /> {words && <span class="muted small nowrap">{words}</span>}
+    </span>
+  )
+}
+
+/** 604800000 is "7 d". */
+function inWords(name: string, value: string): string | null {
+  const format = /\.ms$/.test(name) ? duration : /\.bytes$/.test(name) ? bytes : null
+  const number = /^-?\d+$/.test(value) ? Number(value) : null
+  if (format === null || number === null) return null
+  if (number === -1 || number > Number.MAX_SAFE_INTEGER) return 'no limit'
+  return number >= 1000 ? format(number) : null
+}

@@ -1,0 +1,162 @@
+/** The dialogs that reset and delete a group. A reset sends the offsets of its preview, so what is applied is what was shown. */
+import { useState } from 'preact/hooks'
+import type { GroupDetails, ResetPreview } from '../../broker/gateway/admin/types.ts'
+import { apiPath, get, post } from '../core/api.ts'
+import { count, plural } from '../core/format.ts'
+import { useLoad } from '../core/load.ts'
+import { href, navigate } from '../core/router.ts'
+import { ConfirmDialog } from '../ui/dialog.tsx'
+import { Select } from '../ui/form.tsx'
+import { Loaded, Notice } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+import { toast } from '../ui/toast.tsx'
+import { Figure, LogBar, longestOf } from './lag.tsx'
+import { useTarget } from './target.tsx'
+
+export interface GroupDialogProps {
+  readonly group: GroupDetails
+  readonly onClose: () => void
+}
+
+type Move = ResetPreview['moves'][number]
+
+const resetTargets = [
+  ['earliest', 'Earliest'],
+  ['latest', 'Latest'],
+  ['time', 'Time'],
+  ['offset', 'Offset'],
+  ['shift', 'Shift'],
+] as const
+
+export function ResetDialog({ group, onClose }: GroupDialogProps) {
+  const { id, type, topics, members } = group
+  const [topic, setTopic] = useState(topics.length === 1 ? (topics[0]?.topic ?? '') : '')
+  const { query, choice, fields } = useTarget('Where to', resetTargets, topic !== '')
+  const path = query && apiPath(['groups', id, 'reset'], { ...query, topic })
+  // Members commit until they leave, so the preview is made anew then.
+  const preview = useLoad(path && `${members.length > 0} ${path}`, signal => get<ResetPreview>(path as string, signal))
+  // A queue that is reset to its own start still forgets which later jobs were finished.
+  const moves = preview.data?.moves.filter(({ from, to }) => type === 'share' || from !== to) ?? []
+  const reset = async () => {
+    await post(apiPath(['groups', id, 'reset']), { moves }).catch(error => {
+      preview.reload()
+      throw error
+    })
+    toast(`Moved ${plural(moves.length, 'position')} of ${id}`)
+  }
+  return (
+    <ConfirmDialog
+      title={`Reset ${id}`}
+      action={moves.length === 0 ? 'Move positions' : `Move ${plural(moves.length, 'position')}`}
+      disabled={moves.length === 0 || members.length > 0}
+      wide
+      onSubmit={reset}
+      onClose={onClose}
+    >
+      <ActiveMembers group={group} verb="reset" />
+      {choice}
+      <div class="fields">
+        <Select
+          label="Topic"
+          options={[['', 'All topics of the group'], ...topics.map(one => one.topic)]}
+          value={topic}
+          onChange={setTopic}
+        />
+        {fields}
+      </div>
+      {path && (
+        <Loaded from={preview}>
+          {({ moves }) => (
+            <>
+              <div class="preview">
+                <Table
+                  label="Preview"
+                  columns={moveColumns(longestOf(moves))}
+                  rows={moves}
+                  rowKey={move => `${move.partition} ${move.topic}`}
+                  pageSize={8}
+                />
+              </div>
+              <p aria-live="polite">{type === 'share' ? queueEffect : effectOf(moves)}</p>
+            </>
+          )}
+        </Loaded>
+      )}
+    </ConfirmDialog>
+  )
+}
+
+const queueEffect =
+  'Jobs before the new positions will never be delivered. All others will be, also those that were accepted or are dead. Stop the workers first.'
+
+function effectOf(moves: readonly Move[]): string {
+  const sum = (sign: number) => moves.reduce((all, { from, to }) => all + Math.max(sign * (to - (from ?? to)), 0), 0)
+  const [again, skipped] = [sum(-1), sum(1)]
+  const effects = [
+    again > 0 && `read ${plural(again, 'record')} again`,
+    skipped > 0 && `skip ${plural(skipped, 'record')}`,
+  ]
+  if (again + skipped > 0) return `The group will ${effects.filter(Boolean).join(' and ')}.`
+  return moves.some(({ from }) => from === null)
+    ? 'The group gets its first position there.'
+    : 'No position would change.'
+}
+
+const signed = (value: number) => (value > 0 ? `+${count(value)}` : count(value))
+
+const moveColumns = (longest: number): Column<Move>[] => [
+  { id: 'partition', label: 'Partition', cell: ({ topic, partition }) => <Text value={`${topic}-${partition}`} /> },
+  {
+    id: 'log',
+    label: 'Log',
+    grow: true,
+    wideOnly: true,
+    cell: move => <LogBar {...move} offset={move.to} former={move.from} longest={longest} />,
+  },
+  { id: 'from', label: 'From', numeric: true, cell: ({ from }) => <Figure value={from} /> },
+  { id: 'to', label: 'To', numeric: true, cell: ({ to }) => <strong>{count(to)}</strong> },
+  {
+    id: 'by',
+    label: 'Difference',
+    numeric: true,
+    wideOnly: true,
+    cell: ({ from, to }) => <Figure value={from === null ? null : to - from} as={signed} />,
+  },
+]
+
+export function DeleteGroupDialog({ group, onClose }: GroupDialogProps) {
+  const { id, type, members } = group
+  const noun = type === 'share' ? 'queue' : 'group'
+  const remove = async () => {
+    await post(apiPath(['groups', id]), {}, { method: 'DELETE' })
+    toast(`Deleted the ${noun} ${id}`)
+    navigate(href([`${noun}s`]))
+  }
+  return (
+    <ConfirmDialog
+      title={`Delete ${id}?`}
+      action={`Delete ${noun}`}
+      disabled={members.length > 0}
+      onSubmit={remove}
+      onClose={onClose}
+    >
+      <ActiveMembers group={group} verb="deleted" />
+      <p>
+        {type === 'share'
+          ? 'The queue forgets which jobs are finished. A worker that still runs starts it anew, and gets finished jobs again.'
+          : 'This deletes all its committed offsets. A consumer that joins later starts where its auto.offset.reset says.'}{' '}
+        The records stay.
+      </p>
+    </ConfirmDialog>
+  )
+}
+
+function ActiveMembers({ group: { members }, verb }: { readonly group: GroupDetails; readonly verb: string }) {
+  if (members.length === 0) return null
+  return (
+    <Notice tone="warning" title={`The group has ${plural(members.length, 'active member')}.`}>
+      It can be {verb} only after its consumers have stopped.
+    </Notice>
+  )
+}

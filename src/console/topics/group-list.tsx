@@ -1,0 +1,151 @@
+/** The lists of groups and of queues, and a topic's groups. */
+import type { ComponentChildren } from 'preact'
+import type { GroupLag, GroupSummaries } from '../../broker/gateway/admin/types.ts'
+import { plural, unknown } from '../core/format.ts'
+import { href, navigate, type Query, useParam } from '../core/router.ts'
+import { Badge, type Tone } from '../ui/badge.tsx'
+import { Card, Page } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+import { jobColumns } from './jobs.tsx'
+import { Figure, LagRecords, LagTime } from './lag.tsx'
+import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
+import { GroupsMissing } from './topic-list.tsx'
+
+type Row = GroupSummaries['groups'][number]
+type Named = Pick<GroupLag, 'id' | 'type'>
+
+const groupPath = ({ id, type }: Named) => [type === 'share' ? 'queues' : 'groups', id]
+
+const figure = { numeric: true, sortBy: sortedByNode }
+
+const name = (label: string): Column<Row> => ({
+  id: 'name',
+  label,
+  grow: true,
+  sortBy: sortedByNode,
+  cell: group => (
+    <a href={href(groupPath(group))}>
+      <Text value={group.id || '(empty id)'} clip max={300} />
+    </a>
+  ),
+})
+const topics: Column<Row> = { id: 'topics', label: 'Topics', wideOnly: true, cell: group => <Topics of={group} /> }
+
+const groupColumns: readonly Column<Row>[] = [
+  name('Group'),
+  { id: 'type', label: 'Type', wideOnly: true, cell: ({ type }) => <span class="muted">{type}</span> },
+  { id: 'state', label: 'State', wideOnly: true, cell: ({ state }) => <State state={state} /> },
+  { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: ({ members }) => <Figure value={members} /> },
+  topics,
+  { id: 'lag', label: 'Lag', ...figure, cell: group => <LagRecords of={group} /> },
+  { id: 'lagSeconds', label: 'Behind', ...figure, cell: group => <LagTime of={group} /> },
+]
+
+const queueColumns: readonly Column<Row>[] = [
+  name('Queue'),
+  topics,
+  ...jobColumns,
+  { id: 'lagSeconds', label: 'Oldest job', ...figure, wideOnly: true, cell: group => <LagTime of={group} /> },
+]
+
+export function GroupList() {
+  const empty = (
+    <Empty icon="groups" title="No groups yet">
+      A group appears when its first consumer joins or commits an offset.
+    </Empty>
+  )
+  return (
+    <Page title="Groups">
+      <Groups noun="group" columns={groupColumns} query={{}} empty={empty} />
+    </Page>
+  )
+}
+
+export function QueueList() {
+  const empty = (
+    <Empty icon="queues" title="No queues yet">
+      A queue is a share group: each job goes to one of its workers. It appears when the first worker asks for jobs.
+    </Empty>
+  )
+  return (
+    <Page title="Queues">
+      <Groups noun="queue" columns={queueColumns} query={{ kind: 'queues' }} empty={empty} />
+    </Page>
+  )
+}
+
+export function GroupsTab({ topic }: { readonly topic: string }) {
+  const columns = groupColumns.filter(column => column !== topics)
+  return (
+    <Groups
+      noun="group"
+      columns={columns}
+      query={{ topic }}
+      empty={<Empty icon="groups" title="No group reads this topic" />}
+    />
+  )
+}
+
+function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Query; empty: ComponentChildren }) {
+  const { noun, columns, query } = props
+  const listing = useListing<GroupSummaries, Row>('groups', columns, query)
+  const empty = useParam('q')[0] === '' ? props.empty : <Empty icon="search" title={`No ${noun} matches the filter`} />
+  return (
+    <>
+      <div class="toolbar">
+        <Filter label={`Filter ${noun}s`} />
+        {listing.data && <span class="push muted small">{plural(listing.data.total, noun)}</span>}
+      </div>
+      <Loaded from={listing}>
+        {({ groups, total, complete }) => (
+          <>
+            {!complete && <GroupsMissing />}
+            {(complete || total > 0) && (
+              <Card flush>
+                <Table
+                  label={`${noun}s`}
+                  columns={columns}
+                  rows={groups}
+                  rowKey={({ id }) => id}
+                  sort="name"
+                  urlPrefix=""
+                  empty={total === 0 && empty}
+                  onRowClick={group => navigate(href(groupPath(group)))}
+                />
+                <Pages total={total} />
+              </Card>
+            )}
+          </>
+        )}
+      </Loaded>
+    </>
+  )
+}
+
+const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neutral', Dead: 'neutral' }
+
+/** Kafka's `PreparingRebalance` is "preparing rebalance". */
+export function State({ state }: { readonly state: string }) {
+  return (
+    <Badge tone={stateTones[state] ?? 'warning'} dot>
+      {state.replace(/(?<=[a-z])(?=[A-Z])/g, ' ').toLowerCase()}
+    </Badge>
+  )
+}
+
+function Topics({ of: { topics, topicCount } }: { readonly of: Row }) {
+  if (topicCount === 0) return <span class="muted">{unknown}</span>
+  const shown = topics.slice(0, 2)
+  return (
+    <div class="chips">
+      {shown.map(({ topic }) => (
+        <a key={topic} class="chip" href={href(['topics', topic])}>
+          <Text value={topic} clip />
+        </a>
+      ))}
+      {topicCount > shown.length && <span class="muted small">+{topicCount - shown.length}</span>}
+    </div>
+  )
+}

@@ -1,0 +1,300 @@
+/** The page of a group or queue: its positions drawn on the logs, its members, and a queue's jobs. */
+import type { ComponentType } from 'preact'
+import { useState } from 'preact/hooks'
+import type { GroupDetails, Member, Position, TopicPositions } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { count, plural, unknown } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href, type Params, usePlace } from '../core/router.ts'
+import { Badge } from '../ui/badge.tsx'
+import { Button } from '../ui/button.tsx'
+import { Card, Page, Stat, Stats, Tabs } from '../ui/page.tsx'
+import { Empty, Loaded, Notice } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+import { DeleteGroupDialog, type GroupDialogProps, ResetDialog } from './group-changes.tsx'
+import { State } from './group-list.tsx'
+import { DeadTab, JobFigures, jobColumns } from './jobs.tsx'
+import { behind, Figure, LagRecords, LagTime, LogBar, lagTone, longestOf } from './lag.tsx'
+import { Pages, usePage } from './listing.tsx'
+
+interface Shown {
+  readonly group: GroupDetails
+}
+
+const everyMs = 2_000
+
+const tabs = [
+  { id: 'positions', label: 'Positions', component: PositionsTab },
+  { id: 'dead', label: 'Dead jobs', component: DeadTab },
+  { id: 'members', label: 'Members', component: MembersTab },
+] as const
+
+export function GroupPage({ params }: { readonly params: Params }) {
+  const id = params['name'] as string
+  const loading = useApi<GroupDetails>(apiPath(['summaries', 'groups', id]), { everyMs })
+  const group = loading.data
+  const [section] = usePlace().segments
+  const parent = { label: section === 'queues' ? 'Queues' : 'Groups', href: href([section ?? 'groups']) }
+  if (loading.problem?.code === 'UNKNOWN_GROUP') {
+    return (
+      <Page title={id} parent={parent}>
+        <Card>
+          <Empty icon="groups" title="There is no such group" action={<a href={parent.href}>Show all {section}</a>} />
+        </Card>
+      </Page>
+    )
+  }
+  const offered = tabs.filter(tab => tab.id !== 'dead' || group?.type === 'share')
+  const current = offered.find(tab => tab.id === params['tab']) ?? tabs[0]
+  return (
+    <Page
+      title={id}
+      parent={parent}
+      badges={group && <Badges group={group} />}
+      actions={group && <Changes group={group} />}
+    >
+      <Loaded from={loading}>
+        {group => (
+          <>
+            <div class="compact-stats">
+              {group.jobs === null ? <Figures group={group} /> : <JobFigures group={group} jobs={group.jobs} />}
+            </div>
+            <Tabs
+              label="Group"
+              tabs={offered.map(tab => ({
+                id: tab.id,
+                label: tab.label,
+                href: href([section ?? 'groups', id, tab.id]),
+              }))}
+              current={current.id}
+            />
+            <current.component group={group} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Badges({ group: { type, state, members } }: Shown) {
+  // Most workers of a queue are not members, so "empty" would mislead.
+  return (
+    <>
+      {(type !== 'share' || members.length > 0) && <State state={state} />}
+      <Badge>{type} group</Badge>
+    </>
+  )
+}
+
+function Figures({ group }: Shown) {
+  const partitions = group.topics.reduce((sum, { positions }) => sum + positions.length, 0)
+  return (
+    <Stats>
+      <Stat label="Lag" value={count(group.lag)} tone={lagTone(group)} note="Records to read" />
+      <Stat label="Behind" value={behind(group)} tone={lagTone(group)} note="Age of the oldest" />
+      <Stat
+        label="Members"
+        value={count(group.members.length)}
+        note={group.protocol && <Text value={group.protocol} clip max={100} />}
+      />
+      <Stat
+        label="Partitions"
+        value={count(partitions + group.leftOut)}
+        note={`In ${plural(group.topics.length, 'topic')}`}
+      />
+    </Stats>
+  )
+}
+
+function Changes({ group }: Shown) {
+  const [open, setOpen] = useState<{ Dialog: ComponentType<GroupDialogProps> } | null>(null)
+  return (
+    <>
+      {group.may.read && (
+        <Button icon="clock" changes onClick={() => setOpen({ Dialog: ResetDialog })}>
+          Reset
+        </Button>
+      )}
+      {group.may.delete && (
+        <Button kind="danger" icon="trash" changes onClick={() => setOpen({ Dialog: DeleteGroupDialog })}>
+          Delete
+        </Button>
+      )}
+      {open && <open.Dialog group={group} onClose={() => setOpen(null)} />}
+    </>
+  )
+}
+
+function PositionsTab({ group }: Shown) {
+  const { skip, limit } = usePage()
+  if (group.topics.length === 0) {
+    return (
+      <Card>
+        <Empty icon="groups" title="No positions yet">
+          The group has not read a topic that you may see.
+        </Empty>
+      </Card>
+    )
+  }
+  return (
+    <>
+      {group.leftOut > 0 && (
+        <Notice tone="warning" title={`${plural(group.leftOut, 'more position')} cannot be shown.`} />
+      )}
+      {group.topics.slice(skip, skip + limit).map(topic => (
+        <Positions key={topic.topic} of={topic} members={group.members} />
+      ))}
+      <Pages total={group.topics.length} />
+    </>
+  )
+}
+
+function Positions({ of, members }: { readonly of: TopicPositions; readonly members: readonly Member[] }) {
+  const { topic, positions, jobs, problem } = of
+  const longest = longestOf(positions)
+  const owners = new Map(
+    members.flatMap(member =>
+      (member.assignment ?? []).flatMap(one =>
+        one.topic === topic ? one.partitions.map(index => [index, member] as const) : [],
+      ),
+    ),
+  )
+  const ofConsumers: Column<Position>[] = [
+    { id: 'end', label: 'End', numeric: true, wideOnly: true, cell: ({ end }) => <Figure value={end} /> },
+    { id: 'lag', label: 'Lag', numeric: true, sortBy: ({ lag }) => lag, cell: row => <LagRecords of={row} /> },
+    {
+      id: 'behind',
+      label: 'Behind',
+      numeric: true,
+      wideOnly: true,
+      sortBy: row => row.lagSeconds,
+      cell: row => <LagTime of={row} />,
+    },
+    {
+      id: 'member',
+      label: 'Member',
+      wideOnly: true,
+      cell: ({ partition }) => <Owner member={owners.get(partition)} />,
+    },
+  ]
+  const columns: Column<Position>[] = [
+    { id: 'partition', label: 'Partition', sortBy: row => row.partition, cell: row => row.partition },
+    { id: 'log', label: 'Log', grow: true, cell: row => <LogBar {...row} longest={longest} /> },
+    {
+      id: 'offset',
+      label: jobs ? 'First unfinished' : 'Committed',
+      numeric: true,
+      wideOnly: true,
+      cell: row => <Offset topic={topic} of={row} />,
+    },
+    ...(jobs === null ? ofConsumers : jobColumns),
+  ]
+  const title = (
+    <a class="plain-link" href={href(['topics', topic])}>
+      <Text value={topic} />
+    </a>
+  )
+  const legend = (
+    <span class="log-legend muted small">
+      <span>{jobs ? 'finished' : 'read'}</span>
+      <span>{jobs ? 'from the first unfinished job' : 'lag'}</span>
+    </span>
+  )
+  return (
+    <Card title={title} actions={legend} flush>
+      {problem && (
+        <Notice tone="warning">
+          <Text value={problem} />
+        </Notice>
+      )}
+      <Table
+        label={`Positions in ${topic}`}
+        columns={columns}
+        rows={positions}
+        rowKey={row => row.partition}
+        pageSize={25}
+      />
+    </Card>
+  )
+}
+
+/** Links to the record that the group gets next. */
+function Offset({ topic, of: { partition, offset, start, end } }: { readonly topic: string; readonly of: Position }) {
+  if (offset === null || start === null || end === null || offset >= end) return <Figure value={offset} />
+  return (
+    <a
+      href={href(['topics', topic, 'records'], { partition, offset: Math.max(offset, start) })}
+      title="Show the next records"
+    >
+      {count(offset)}
+    </a>
+  )
+}
+
+function Owner({ member }: { readonly member: Member | undefined }) {
+  return member === undefined ? <span class="muted">{unknown}</span> : <Text value={nameOf(member)} max={24} />
+}
+
+const nameOf = ({ instanceId, clientId, id }: Member) => instanceId || clientId || id
+
+const memberColumns: readonly Column<Member>[] = [
+  { id: 'client', label: 'Client', sortBy: nameOf, cell: member => <Text value={nameOf(member)} max={100} /> },
+  {
+    id: 'host',
+    label: 'Host',
+    wideOnly: true,
+    sortBy: row => row.clientHost,
+    cell: row => <Text value={row.clientHost} mono />,
+  },
+  { id: 'assignment', label: 'Assigned partitions', cell: row => <Assignment of={row} /> },
+  { id: 'id', label: 'Member id', wideOnly: true, cell: ({ id }) => <Text value={id} mono max={200} /> },
+]
+
+function MembersTab({ group: { members, type } }: Shown) {
+  const empty = (
+    <Empty icon="groups" title="No members">
+      {type === 'share'
+        ? "Only Kafka's share consumers are members. Workers that use HTTP, the text protocol or the library take jobs without joining."
+        : 'No consumer is in this group at the moment. Its committed offsets stay.'}
+    </Empty>
+  )
+  return (
+    <Card flush>
+      <Table
+        label="Members"
+        columns={memberColumns}
+        rows={members}
+        rowKey={({ id }) => id}
+        sort="client"
+        urlPrefix=""
+        empty={empty}
+      />
+    </Card>
+  )
+}
+
+function Assignment({ of: { assignment } }: { readonly of: Member }) {
+  if (!assignment?.length) return <span class="muted">{assignment === null ? 'In a format of its own' : 'None'}</span>
+  return (
+    <>
+      {assignment.map(({ topic, partitions }) => (
+        <div key={topic}>
+          <Text value={topic} /> <span class="muted numeric">{rangesOf(partitions)}</span>
+        </div>
+      ))}
+    </>
+  )
+}
+
+/** 0–2, 5 */
+function rangesOf(partitions: readonly number[]): string {
+  const all = new Set(partitions)
+  const firsts = [...all].filter(index => !all.has(index - 1)).sort((a, b) => a - b)
+  const ranges = firsts.map(first => {
+    let last = first
+    while (all.has(last + 1)) last++
+    return last === first ? first : `${first}–${last}`
+  })
+  return ranges.join(', ')
+}

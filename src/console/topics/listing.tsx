@@ -1,0 +1,46 @@
+/** Lists that the node filters, sorts and pages. Filter, order and page are in the URL. */
+import { apiPath } from '../core/api.ts'
+import { count } from '../core/format.ts'
+import { type Loading, useApi } from '../core/load.ts'
+import { type Query, setQuery, usePlace } from '../core/router.ts'
+import { SearchBox } from '../ui/form.tsx'
+import { type Column, Pager } from '../ui/table.tsx'
+
+export const everyMs = 5_000
+const pageSize = 50
+
+/** Makes a column sortable, and leaves the rows in the order that the node gave them. */
+export const sortedByNode = () => 0
+
+export function usePage(): { readonly skip: number; readonly limit: number } {
+  const page = Number(usePlace().query.get('page'))
+  return { skip: Number.isInteger(page) && page > 1 && page < 1e9 ? (page - 1) * pageSize : 0, limit: pageSize }
+}
+
+export function useListing<T, Row>(of: 'topics' | 'groups', columns: readonly Column<Row>[], more: Query): Loading<T> {
+  const { query } = usePlace()
+  const asked = query.get('sort')
+  const sort = columns.some(({ id, sortBy }) => sortBy && (asked === id || asked === `-${id}`)) ? asked : null
+  const path = apiPath(['summaries', of], { contains: query.get('q'), sort, ...more, ...usePage() })
+  return useApi<T>(path, { everyMs, keep: true })
+}
+
+export function Filter({ label }: { readonly label: string }) {
+  const value = usePlace().query.get('q') ?? ''
+  return <SearchBox label={label} value={value} onChange={q => setQuery({ q, page: null })} />
+}
+
+export function Pages({ total }: { readonly total: number }) {
+  const { skip } = usePage()
+  if (total <= pageSize && skip === 0) return null
+  const page = skip / pageSize + 1
+  const turnTo = (next: number) => () => setQuery({ page: next > 1 && next }, { push: true })
+  return (
+    <Pager
+      onPrevious={page > 1 ? turnTo(Math.min(page - 1, Math.ceil(total / pageSize))) : null}
+      onNext={skip + pageSize < total ? turnTo(page + 1) : null}
+    >
+      {skip < total ? `${count(skip + 1)}–${count(Math.min(skip + pageSize, total))}` : 'None'} of {count(total)}
+    </Pager>
+  )
+}

@@ -1,0 +1,65 @@
+/** A topic's partitions: leaders, replicas, offsets and sizes. */
+import type { PartitionSummaries, PartitionSummary } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { bytes } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { Badge, NodeChip } from '../ui/badge.tsx'
+import { Card } from '../ui/page.tsx'
+import { Loaded } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Figure, LogBar, longestOf } from './lag.tsx'
+import { everyMs, Pages, usePage } from './listing.tsx'
+
+export function PartitionsTab({ topic }: { readonly topic: string }) {
+  const loading = useApi<PartitionSummaries>(apiPath(['topics', topic, 'partitions'], usePage()), {
+    everyMs,
+    keep: true,
+  })
+  return (
+    <Loaded from={loading}>
+      {({ partitions, total }) => (
+        <Card flush>
+          <Table
+            label="Partitions"
+            columns={columnsFor(longestOf(partitions))}
+            rows={partitions}
+            rowKey={row => row.partition}
+          />
+          <Pages total={total} />
+        </Card>
+      )}
+    </Loaded>
+  )
+}
+
+const columnsFor = (longest: number): Column<PartitionSummary>[] => [
+  { id: 'partition', label: 'Partition', cell: ({ partition }) => partition },
+  {
+    id: 'leader',
+    label: 'Leader',
+    cell: ({ leader }) => (leader === null ? <Badge tone="bad">none</Badge> : <NodeChip id={leader} />),
+  },
+  { id: 'replicas', label: 'Replicas', cell: row => <Replicas of={row} /> },
+  {
+    id: 'log',
+    label: 'Records',
+    grow: true,
+    wideOnly: true,
+    cell: row => <LogBar {...row} offset={null} longest={longest} />,
+  },
+  { id: 'start', label: 'Start', numeric: true, wideOnly: true, cell: ({ start }) => <Figure value={start} /> },
+  { id: 'end', label: 'End', numeric: true, cell: ({ end }) => <Figure value={end} /> },
+  { id: 'bytes', label: 'Size', numeric: true, cell: row => <Figure value={row.bytes} as={bytes} /> },
+]
+
+function Replicas({ of: { replicas, inSyncReplicas } }: { readonly of: PartitionSummary }) {
+  const behind = replicas.filter(id => !inSyncReplicas.includes(id))
+  return (
+    <span class="nowrap">
+      {replicas.map(id => (
+        <NodeChip key={id} id={id} hollow={behind.includes(id)} />
+      ))}{' '}
+      {behind.length > 0 && <Badge tone="warning">node {behind.join(', ')} not in sync</Badge>}
+    </span>
+  )
+}

@@ -1,0 +1,156 @@
+/** The list of topics, with size, rates, last write, groups and lag in each row. */
+import { useState } from 'preact/hooks'
+import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
+import { byteRate, bytes, compact, plural, rate, unknown } from '../core/format.ts'
+import { href, navigate, setQuery, useParam } from '../core/router.ts'
+import { Badge } from '../ui/badge.tsx'
+import { Button } from '../ui/button.tsx'
+import { Checkbox } from '../ui/form.tsx'
+import { Card, Page } from '../ui/page.tsx'
+import { Empty, Loaded, Notice } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Ago, Text } from '../ui/text.tsx'
+import { CreateTopicDialog } from './create-topic.tsx'
+import { Figure, LagRecords } from './lag.tsx'
+import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
+
+const figure = { numeric: true, sortBy: sortedByNode }
+
+const columns: readonly Column<TopicSummary>[] = [
+  { id: 'name', label: 'Topic', grow: true, sortBy: sortedByNode, cell: topic => <Name topic={topic} /> },
+  {
+    id: 'partitions',
+    label: 'Partitions',
+    ...figure,
+    wideOnly: true,
+    cell: topic => <Figure value={topic.partitions} />,
+  },
+  {
+    id: 'records',
+    label: 'Records',
+    ...figure,
+    wideOnly: true,
+    cell: topic => <Figure value={topic.records} as={compact} />,
+  },
+  { id: 'bytes', label: 'Size', ...figure, cell: topic => <Figure value={topic.bytes} as={bytes} /> },
+  {
+    id: 'recordsInPerSecond',
+    label: 'In',
+    ...figure,
+    wideOnly: true,
+    cell: topic => <Figure value={topic.recordsInPerSecond} as={rate} />,
+  },
+  {
+    id: 'bytesOutPerSecond',
+    label: 'Out',
+    ...figure,
+    wideOnly: true,
+    cell: topic => <Figure value={topic.bytesOutPerSecond} as={byteRate} />,
+  },
+  { id: 'lastWriteMs', label: 'Last write', ...figure, wideOnly: true, cell: topic => <Ago ms={topic.lastWriteMs} /> },
+  { id: 'groups', label: 'Groups', wideOnly: true, cell: topic => <Readers topic={topic} /> },
+  { id: 'lag', label: 'Lag', ...figure, cell: topic => <LagRecords of={topic} /> },
+]
+
+export function TopicList() {
+  const [filter] = useParam('q')
+  const internal = useParam('internal')[0] === 'true'
+  const listing = useListing<TopicSummaries, TopicSummary>('topics', columns, { internal })
+  const [isCreating, setCreating] = useState(false)
+  const { data } = listing
+  const create = data?.mayCreate && (
+    <Button kind="primary" icon="plus" changes onClick={() => setCreating(true)}>
+      Create topic
+    </Button>
+  )
+  const empty =
+    filter === '' ? (
+      <Empty title="No topics yet">
+        A topic is a log of records. Create one here, or produce to it with any Kafka client.
+      </Empty>
+    ) : (
+      <Empty icon="search" title="No topic matches the filter" />
+    )
+  return (
+    <Page title="Topics" actions={create}>
+      <div class="toolbar">
+        <Filter label="Filter topics" />
+        <Checkbox label="Internal topics" value={internal} onChange={on => setQuery({ internal: on, page: null })} />
+        {data && <span class="push muted small">{plural(data.total, 'topic')}</span>}
+      </div>
+      <Loaded from={listing}>
+        {({ topics, total, groupsComplete }) => (
+          <>
+            {!groupsComplete && <GroupsMissing />}
+            <Card flush>
+              <Table
+                label="Topics"
+                columns={columns}
+                rows={topics}
+                rowKey={({ id }) => id}
+                sort="name"
+                urlPrefix=""
+                empty={total === 0 && empty}
+                onRowClick={({ name }) => navigate(href(['topics', name]))}
+              />
+              <Pages total={total} />
+            </Card>
+          </>
+        )}
+      </Loaded>
+      {isCreating && <CreateTopicDialog hasStore={data?.hasStore === true} onClose={() => setCreating(false)} />}
+    </Page>
+  )
+}
+
+export function GroupsMissing() {
+  return (
+    <Notice tone="warning" title="Some groups may be missing.">
+      A group coordinator is loading or does not respond.
+    </Notice>
+  )
+}
+
+export function TopicBadges({ topic }: { readonly topic: TopicSize }) {
+  return (
+    <>
+      {topic.unavailable > 0 && (
+        <Badge tone="bad" dot>
+          {plural(topic.unavailable, 'partition')} unavailable
+        </Badge>
+      )}
+      {topic.internal && <Badge>internal</Badge>}
+      {topic.compacted && <Badge>compacted</Badge>}
+      {topic.diskless ? <Badge tone="info">diskless</Badge> : topic.tiered && <Badge tone="info">tiered</Badge>}
+    </>
+  )
+}
+
+function Name({ topic }: { readonly topic: TopicSummary }) {
+  return (
+    <div class="named">
+      <a href={href(['topics', topic.name])}>
+        <Text value={topic.name} clip />
+      </a>
+      <TopicBadges topic={topic} />
+    </div>
+  )
+}
+
+/** The group with the most lag, and how many others there are. */
+function Readers({ topic: { name, groups, groupCount } }: { readonly topic: TopicSummary }) {
+  const [first] = groups
+  if (first === undefined) return <span class="muted">{unknown}</span>
+  return (
+    <div class="chips">
+      <a class="chip" href={href(['groups', first.id])}>
+        <Text value={first.id} clip max={100} />
+      </a>
+      {groupCount > 1 && (
+        <a class="chip" href={href(['topics', name, 'groups'])} title={plural(groupCount, 'group')}>
+          +{groupCount - 1}
+        </a>
+      )}
+    </div>
+  )
+}

@@ -1,0 +1,116 @@
+/** The page of a topic: its figures, its changes, and its tabs, some of which other subjects add. */
+import type { ComponentType } from 'preact'
+import { useState } from 'preact/hooks'
+import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { ago, byteRate, bytes, count, dateTime, plural, rate } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href, type Params } from '../core/router.ts'
+import { type TopicTab, topicTabs } from '../core/subjects.ts'
+import { Button } from '../ui/button.tsx'
+import { Card, Page, Stat, Stats, Tabs } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/state.tsx'
+import { ConfigsTab } from './configs.tsx'
+import { GroupsTab } from './group-list.tsx'
+import { behind, lagTone } from './lag.tsx'
+import { everyMs } from './listing.tsx'
+import { PartitionsTab } from './partitions.tsx'
+import { AddPartitionsDialog, DeleteTopicDialog, type TopicDialogProps, TrimDialog } from './topic-changes.tsx'
+import { TopicBadges } from './topic-list.tsx'
+
+const parent = { label: 'Topics', href: href(['topics']) }
+
+const ownTabs: readonly TopicTab[] = [
+  { id: 'partitions', label: 'Partitions', order: 100, component: PartitionsTab },
+  { id: 'groups', label: 'Groups', order: 110, component: GroupsTab },
+  { id: 'configs', label: 'Configs', order: 120, component: ConfigsTab },
+]
+
+export function TopicPage({ params }: { readonly params: Params }) {
+  const name = params['name'] as string
+  const loading = useApi<TopicDetails>(apiPath(['summaries', 'topics', name]), { everyMs })
+  const topic = loading.data
+  if (loading.problem?.code === 'UNKNOWN_TOPIC') {
+    return (
+      <Page title={name} parent={parent}>
+        <Card>
+          <Empty title="There is no such topic" action={<a href={parent.href}>Show all topics</a>} />
+        </Card>
+      </Page>
+    )
+  }
+  const tabs = [...topicTabs(), ...ownTabs]
+  const current = tabs.find(({ id }) => id === params['tab']) ?? (tabs[0] as TopicTab)
+  return (
+    <Page
+      title={name}
+      parent={parent}
+      badges={topic && <TopicBadges topic={topic} />}
+      actions={topic && !topic.internal && <Changes topic={topic} />}
+    >
+      <Loaded from={loading}>
+        {topic => (
+          <>
+            <Figures topic={topic} />
+            <Tabs
+              label="Topic"
+              tabs={tabs.map(({ id, label }) => ({ id, label, href: href(['topics', name, id]) }))}
+              current={current.id}
+            />
+            <current.component key={`${current.id} ${topic.id}`} topic={name} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Figures({ topic }: { readonly topic: TopicDetails }) {
+  const { groupCount, groupsComplete, lastWriteMs } = topic
+  const replicas = topic.diskless ? 'In the object store' : plural(topic.replicationFactor, 'replica')
+  const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? 'No groups' : 'Not known'
+  return (
+    <div class="compact-stats">
+      <Stats>
+        <Stat label="Records" value={count(topic.records)} note={plural(topic.partitions, 'partition')} />
+        <Stat label="Size" value={bytes(topic.bytes)} note={replicas} />
+        <Stat label="In" value={rate(topic.recordsInPerSecond)} note={byteRate(topic.bytesInPerSecond)} />
+        <Stat label="Out" value={byteRate(topic.bytesOutPerSecond)} note={readers} />
+        <Stat label="Last write" value={ago(lastWriteMs)} note={lastWriteMs !== null && dateTime(lastWriteMs)} />
+        <Stat
+          label="Lag"
+          value={count(topic.lag)}
+          tone={lagTone(topic)}
+          note={!!topic.lag && topic.lagSeconds !== null && `${behind(topic)} behind`}
+        />
+      </Stats>
+    </div>
+  )
+}
+
+function Changes({ topic }: { readonly topic: TopicDetails }) {
+  // A dialog keeps the topic that it was opened for, also if another of that name takes its place.
+  const [open, setOpen] = useState<{ Dialog: ComponentType<TopicDialogProps>; topic: TopicDetails } | null>(null)
+  const opens = (Dialog: ComponentType<TopicDialogProps>) => () => setOpen({ Dialog, topic })
+  const { may, trimmable } = topic
+  return (
+    <>
+      {may.addPartitions && (
+        <Button icon="plus" changes onClick={opens(AddPartitionsDialog)}>
+          Add partitions
+        </Button>
+      )}
+      {may.delete && trimmable && (
+        <Button changes onClick={opens(TrimDialog)}>
+          Trim
+        </Button>
+      )}
+      {may.delete && (
+        <Button kind="danger" icon="trash" changes onClick={opens(DeleteTopicDialog)}>
+          Delete
+        </Button>
+      )}
+      {open && <open.Dialog topic={open.topic} onClose={() => setOpen(null)} />}
+    </>
+  )
+}
