@@ -1,7 +1,7 @@
 /** Figures over time: a chart with axes, and a sparkline for a table's row. Both say in words what they show. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
-import { clockTime, compact } from '../core/format.ts'
+import { byteRate, bytes, clockTime, compact } from '../core/format.ts'
 import { useStore } from '../core/store.ts'
 import { theme } from '../core/theme.ts'
 
@@ -26,6 +26,11 @@ export interface ChartProps {
   readonly shaded?: readonly { readonly fromMs: number; readonly toMs: number }[]
 }
 
+/** Steps of an axis that are round in KiB, MiB and so on. */
+const byteSteps = [0, 1, 2, 3, 4].flatMap(power =>
+  [1, 2, 5, 10, 20, 50, 100, 200, 512].map(step => step * 1024 ** power),
+)
+
 const colorOf = ({ color }: Series, index: number) => color ?? `var(--series-${(index % 3) + 1})`
 
 export function Chart({ label, timesMs, series, format = compact, height = 160, shaded = [] }: ChartProps) {
@@ -40,7 +45,8 @@ export function Chart({ label, timesMs, series, format = compact, height = 160, 
 
   useEffect(() => {
     const parent = element.current!
-    const options = optionsOf(parent, series, value => latestFormat.current(value), setPointed)
+    const isOfBytes = format === bytes || format === byteRate
+    const options = optionsOf(parent, series, value => latestFormat.current(value), isOfBytes, setPointed)
     const plugins = [{ hooks: { drawClear: (plot: uPlot) => shade(plot, latestShaded.current) } }]
     const made = new uPlot({ ...options, plugins, width: parent.clientWidth, height }, data, parent)
     const observer = new ResizeObserver(() => made.setSize({ width: parent.clientWidth, height }))
@@ -80,6 +86,7 @@ function optionsOf(
   parent: HTMLElement,
   series: readonly Series[],
   format: (value: number) => string,
+  isOfBytes: boolean,
   onPoint: (index: number | null) => void,
 ): Omit<uPlot.Options, 'width' | 'height'> {
   // A canvas knows no CSS variables.
@@ -108,7 +115,8 @@ function optionsOf(
       {
         ...axis,
         space: 36,
-        size: (_plot, labels) => 14 + 6.2 * Math.max(2, ...(labels ?? []).map(label => label.length)),
+        ...(isOfBytes && { incrs: byteSteps }),
+        size: (_plot, labels) => 9 + 6 * Math.max(2, ...(labels ?? []).map(label => label.length)),
         grid: { stroke: () => line, width: 1 },
         values: (_plot, values) => values.map(format),
       },
