@@ -20,7 +20,7 @@ import {
   uuid,
 } from '../wire/messages/schema.ts'
 import type { ChainMessage, Standing, Unfit } from './messages.ts'
-import { batchOf } from './payload.ts'
+import { batchOf, payloadOf } from './payload.ts'
 
 const segmentId = int64 as Type<SegmentId>
 const offset = int64 as Type<Offset>
@@ -53,10 +53,20 @@ const kinds: Kinds<ChainMessage> = {
     32,
     message({
       ...named('ChainAppend'),
-      body: { partition: partitionId, ...ofSegment, segmentBase: offset, commit: offset, producers },
+      body: {
+        ...{ partition: partitionId, ...ofSegment, segmentBase: offset, commit: offset, producers },
+        mayWait: tagged(0, 0, bool, false),
+      },
     }),
-    ({ batches: _, ...row }) => row,
-    (row, batches) => ({ ...row, batches: batches.map(batchOf) }),
+    // Field by field: for each batch, a spread would cost more than the encoding.
+    ({ partition, segment, epoch, segmentBase, commit, producers, batches }) => {
+      const mayWait = batches.length > 0 && batches.every(batch => payloadOf(batch).mayWait === true)
+      return { partition, segment, epoch, segmentBase, commit, producers, mayWait }
+    },
+    ({ partition, segment, epoch, segmentBase, commit, producers, mayWait }, stored) => {
+      const batches = stored.map(batch => batchOf(mayWait ? Object.assign(batch, { mayWait }) : batch))
+      return { partition, segment, epoch, segmentBase, commit, producers, batches }
+    },
   ),
   ack: kind(33, message({ ...named('ChainAck'), body: { ...ofSegment, end: offset } })),
   gap: kind(34, message({ ...named('ChainGap'), body: { ...ofSegment, end: offset } })),

@@ -7,7 +7,10 @@ import { transactionPart } from '../wire/control-batch.ts'
 import type { StoredBatch } from '../wire/record-batch.ts'
 import type { Batch } from './messages.ts'
 
-export type BatchPayload = StoredBatch
+export interface BatchPayload extends StoredBatch {
+  /** Its producer loses nothing if the replicas wait for more batches before they sync it. Left out for no. */
+  readonly mayWait?: boolean
+}
 
 /** A stored batch as the chain sees it. Its header must have been checked. */
 export function batchOf(payload: BatchPayload): Batch {

@@ -40,6 +40,7 @@ export class CachedBatch implements JournalEntry, Evictable {
   write = 0
   /** It was given up before it was durable. */
   isCut = false
+  mayWait = false
   readonly isCommit: boolean
 
   constructor(owner: BatchOwner, copy: SegmentCopy, header: BatchHeader, base: Offset, cached: CachedBytes) {

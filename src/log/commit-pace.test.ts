@@ -29,7 +29,7 @@ async function setUp(interval = intervalMs) {
       then()
     }
     const entry = { kind: entryKinds.batch, segmentId: 1, base: 0, end: 16, body, placed() {}, written() {}, durable }
-    journal.append({ ...entry, ...more })
+    journal.append({ ...entry, mayWait: true, ...more })
   }
   /** Two batches every two milliseconds, the second during the sync of the first, whatever the responses do. */
   const sendSteadily = (forMs: number, more: Partial<JournalEntry> = {}) => {
@@ -89,9 +89,9 @@ describe('the commit interval', () => {
   }
 
   const urgent: Record<string, Partial<JournalEntry>> = {
-    'the metadata': { kind: entryKinds.raftEntry },
-    'a fence': { kind: entryKinds.copy },
-    'an offset commit': { isCommit: true },
+    'the metadata': { kind: entryKinds.raftEntry, mayWait: false },
+    'a batch that may not wait': { mayWait: false },
+    'a batch of a relaxed topic': { isEager: true },
     'a large batch': { body: ropeOf(Buffer.alloc(512 << 10)) },
   }
   for (const [what, entry] of Object.entries(urgent)) {
@@ -104,7 +104,7 @@ describe('the commit interval', () => {
         await clock.run(5 + i)
         let isDurable = false
         append(() => (isDurable = true), entry)
-        await clock.run(2 * syncMs)
+        await clock.run(3 * syncMs)
         assert.ok(isDurable)
       }
     })

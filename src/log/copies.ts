@@ -82,13 +82,15 @@ export interface CopiedBatch {
   /** They belong to the log from here on. */
   readonly bytes: Rope
   readonly base: Offset
+  /** As of a journal entry. */
+  readonly mayWait?: boolean
 }
 
 /** Takes a batch at the copy's end. Its writer gives it its place; one from another node has it already. */
 export function appendToCopy(
   log: PartitionLog,
   copy: SegmentCopy,
-  { header, bytes, base }: CopiedBatch,
+  { header, bytes, base, mayWait = false }: CopiedBatch,
   write: number,
 ): CachedBatch {
   invariant(base === copy.nextOffset, 'a copy has no gaps')
@@ -96,6 +98,7 @@ export function appendToCopy(
   if (header.baseOffset !== base || header.leaderEpoch !== copy.leaderEpoch) stampBatch(bytes, base, copy.leaderEpoch)
   const batch = new CachedBatch(log, copy, header, base, log.store.cache.admit(bytes))
   batch.write = write
+  batch.mayWait = mayWait
   copy.add(batch)
   if (copy.isCache) {
     copy.settle(batch)

@@ -44,6 +44,8 @@ export interface JournalEntry {
   readonly isBehindBatches?: boolean
   /** Of a batch: what consumer groups promise. It goes before others, and may use a share of the reserve. */
   readonly isCommit?: boolean
+  /** Of a batch: a busy journal may wait for more before it writes this one (`commit-pace.ts`). */
+  readonly mayWait?: boolean
   /** Of a batch that the journal has already: it goes before everything else. */
   readonly isForwarded?: boolean
   /** The entry's place is known; whoever needs the file kept pins it now. */
@@ -269,10 +271,9 @@ export class Journal {
     }
   }
 
-  /** Only producers' batches wait for each other. A checkpoint neither begins a wait nor ends one. */
+  /** A checkpoint neither begins a wait nor ends one. */
   #tellPace(pace: CommitPace, entry: JournalEntry): void {
-    const isOrdinary = entry.kind === entryKinds.batch && entry.isCommit !== true && entry.isEager !== true
-    if (isOrdinary) pace.noteBatch(entry.end - entry.base, entry.body.length)
+    if (entry.mayWait === true && entry.isEager !== true) pace.noteBatch(entry.end - entry.base, entry.body.length)
     else if (entry.kind !== entryKinds.checkpoint) pace.noteUrgent()
     if (pace.isDue) this.#endGathering?.()
   }

@@ -63,13 +63,15 @@ export interface StoredCopiesParts {
 /** A batch that this node gives its place: its bytes move into the log cache, and whoever sends them finds them there. */
 export class NewPayload implements BatchPayload {
   readonly header: BatchHeader
+  readonly mayWait: boolean
   bytes: Rope
   hold: () => () => void = () => () => {}
   #isStored = false
   #giveBack: (() => void) | null = null
 
-  constructor(header: BatchHeader, bytes: Rope) {
+  constructor(header: BatchHeader, bytes: Rope, mayWait = false) {
     this.header = header
+    this.mayWait = mayWait
     this.bytes = bytes
   }
 
@@ -293,8 +295,8 @@ export class StoredCopies implements SegmentStore {
   #append(write: number, id: SegmentId, batch: Batch): void {
     const { log, copy } = this.#copy(id)
     const payload = payloadOf(batch)
-    const { header, bytes } = payload
-    const { cached } = appendToCopy(log, copy, { header, bytes, base: batch.base }, write)
+    const { header, bytes, mayWait = false } = payload
+    const { cached } = appendToCopy(log, copy, { header, bytes, base: batch.base, mayWait }, write)
     if (payload instanceof NewPayload) payload.stored(cached)
     if (copy.isCache) this.cacheWatcher?.appended(copy, batch, cached.rope)
   }

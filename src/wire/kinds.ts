@@ -89,7 +89,10 @@ export class UnionCodec<M extends Union> {
     const [type, { table, fromRow }] = entry
     const row = readBody(table, version, from) as never
     from.finish()
-    return { type, ...fromRow(row, batches) } as unknown as M
+    // The object is new, and to copy it would cost more than to read it.
+    const message = fromRow(row, batches) as { type?: string }
+    message.type = type
+    return message as M
   }
 
   #kindOf(message: M): Kind<object> {

@@ -9,7 +9,7 @@
  * not as it was sent ends its connection.
  */
 import { holdMemory } from '../base/buffer-pool.ts'
-import { crc32c } from '../base/crc32c.ts'
+import { crc32cOfStretch } from '../base/crc32c.ts'
 import { crc32cOfRope, emptyRope, flattenRope, peekRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ArrivedFrame, frameLengthBytes } from './frame.ts'
 import { ProtocolError } from './protocol-error.ts'
@@ -25,6 +25,8 @@ import { WireWriter } from './writer.ts'
 /** Kind, body, head bytes and checksum. */
 const preambleBytes = 10
 const checksumAt = 6
+/** Room for the start of an append. */
+const headBytesUsual = 96
 /** The least that a frame has behind its length. */
 export const peerFrameBytesMin = preambleBytes
 
@@ -77,30 +79,34 @@ export function writePeerFrame(
   let length = start.length
   const chunks = [start]
   for (const { bytes } of batches) {
-    checksum = crc32c(peekRope(bytes, 0, batchUnsummedBytes), checksum)
+    checksum = crc32cOfRope(bytes, 0, batchUnsummedBytes, checksum)
     for (const chunk of bytes.chunks) chunks.push(chunk)
     length += bytes.length
   }
-  return { ...finished(start, chunks, length, checksum), batches }
+  return finished(start, { chunks, length, batches }, checksum)
 }
 
 /** A frame around bytes that nobody has summed. */
 export function writePeerBytes(kind: number, writeHead: (to: WireWriter) => void, bytes: Rope): PeerFrame {
   const start = startOf(kind, bodies.bytes, writeHead)
   const checksum = crc32cOfRope(bytes, 0, bytes.length, sumOfStart(start))
-  return { ...finished(start, [start, ...bytes.chunks], start.length + bytes.length, checksum), batches: [] }
+  return finished(
+    start,
+    { chunks: [start, ...bytes.chunks], length: start.length + bytes.length, batches: [] },
+    checksum,
+  )
 }
 
 /** Takes apart what a `FrameReader` cut out. Throws `ProtocolError` for all that was not written as above. */
 export function readPeerFrame(frame: ArrivedFrame): ReceivedFrame {
   if (frame.length < preambleBytes) throw new ProtocolError('a frame between nodes is too short')
-  const preamble = peekRope(frame, 0, preambleBytes)
+  const preamble = startingWith(frame, preambleBytes)
   const [kind, body] = [preamble[0] as number, preamble[1] as number]
   const headEnd = preambleBytes + preamble.readUInt32BE(2)
   if (headEnd > frame.length) throw new ProtocolError('a frame between nodes ends within its head')
   const head = peekRope(frame, preambleBytes, headEnd)
   const rest = headEnd === frame.length ? emptyRope : sliceRope(frame, headEnd, frame.length)
-  const checksum = crc32c(head, crc32c(preamble.subarray(0, checksumAt)))
+  const checksum = crc32cOfStretch(head, 0, head.length, crc32cOfStretch(preamble, 0, checksumAt))
   const batches = body === bodies.batches ? cutBatches(rest, frame.release !== undefined) : []
   if (summed(body, rest, batches, checksum) !== preamble.readUInt32BE(checksumAt)) {
     throw new ProtocolError('a frame between nodes was corrupted in transit')
@@ -110,7 +116,7 @@ export function readPeerFrame(frame: ArrivedFrame): ReceivedFrame {
 }
 
 function startOf(kind: number, body: number, writeHead: (to: WireWriter) => void): Buffer {
-  const to = new WireWriter()
+  const to = new WireWriter(headBytesUsual)
   to.bytes(noPreamble)
   writeHead(to)
   const start = flattenRope(to.finish())
@@ -123,14 +129,20 @@ function startOf(kind: number, body: number, writeHead: (to: WireWriter) => void
 const noPreamble = Buffer.alloc(headFrom)
 
 function sumOfStart(start: Buffer): number {
-  const first = crc32c(start.subarray(frameLengthBytes, frameLengthBytes + checksumAt))
-  return crc32c(start.subarray(headFrom), first)
+  const first = crc32cOfStretch(start, frameLengthBytes, frameLengthBytes + checksumAt)
+  return crc32cOfStretch(start, headFrom, start.length, first)
 }
 
-function finished(start: Buffer, chunks: readonly Buffer[], length: number, checksum: number): Rope {
-  start.writeInt32BE(length - frameLengthBytes, 0)
+/** A buffer that begins with so many bytes of the rope. A view of exactly those would cost more than reading them. */
+function startingWith(rope: Rope, bytes: number): Buffer {
+  const [first] = rope.chunks
+  return first !== undefined && first.length >= bytes ? first : peekRope(rope, 0, bytes)
+}
+
+function finished(start: Buffer, frame: PeerFrame, checksum: number): PeerFrame {
+  start.writeInt32BE(frame.length - frameLengthBytes, 0)
   start.writeUInt32BE(checksum, frameLengthBytes + checksumAt)
-  return { chunks, length }
+  return frame
 }
 
 function summed(body: number, rest: Rope, batches: readonly StoredBatch[], checksum: number): number {
@@ -141,7 +153,7 @@ function summed(body: number, rest: Rope, batches: readonly StoredBatch[], check
     case bodies.bytes:
       return crc32cOfRope(rest, 0, rest.length, checksum)
     case bodies.batches:
-      return batches.reduce((sum, { bytes }) => crc32c(peekRope(bytes, 0, batchUnsummedBytes), sum), checksum)
+      return batches.reduce((sum, { bytes }) => crc32cOfRope(bytes, 0, batchUnsummedBytes, sum), checksum)
     default:
       throw new ProtocolError(`a frame between nodes has a body of kind ${body}`)
   }
@@ -152,7 +164,7 @@ function cutBatches(rope: Rope, isLent: boolean): StoredBatch[] {
   const batches: StoredBatch[] = []
   for (let rest = rope; rest.length > 0; ) {
     if (rest.length < batchHeaderBytes) throw new ProtocolError('a record batch between nodes is truncated')
-    const header = readBatchHeader(peekRope(rest, 0, batchHeaderBytes))
+    const header = readBatchHeader(startingWith(rest, batchHeaderBytes))
     if (header.magic !== 2 || header.bytes < batchHeaderBytes || header.bytes > rest.length) {
       throw new ProtocolError('a record batch between nodes has no valid header')
     }
@@ -161,7 +173,7 @@ function cutBatches(rope: Rope, isLent: boolean): StoredBatch[] {
     const isPlaced = header.baseOffset >= 0 && header.lastOffsetDelta >= 0 && header.producerId >= -1
     if (!isPlaced || !batchCrcMatches(bytes, header)) throw new ProtocolError('a record batch between nodes is corrupt')
     batches.push(isLent ? { header, bytes, hold: () => holdMemory(bytes.chunks) } : { header, bytes })
-    rest = sliceRope(rest, header.bytes, rest.length)
+    rest = header.bytes === rest.length ? emptyRope : sliceRope(rest, header.bytes, rest.length)
   }
   return batches
 }

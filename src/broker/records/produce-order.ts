@@ -12,6 +12,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
+import { ProducerPace } from './producer-pace.ts'
 
 /** Errors after which a client sends the same batch again, and which are not about its content. */
 export const retriable: ReadonlySet<KafkaErrorName> = new Set([
@@ -110,6 +111,7 @@ export class ProduceOrder {
   readonly id: number
   readonly #connection: QueuedInput
   readonly #clock: Clock
+  readonly #pace = new ProducerPace()
   #count = 0
   /** The oldest first. */
   readonly #unanswered = new Set<number>()
@@ -124,6 +126,10 @@ export class ProduceOrder {
     this.#clock = clock
   }
 
+  get mayWait(): boolean {
+    return this.#pace.mayWait
+  }
+
   /** Responses have gone out for all requests before it. */
   get #oldest(): number {
     return this.#unanswered.values().next().value ?? Number.POSITIVE_INFINITY
@@ -131,6 +137,7 @@ export class ProduceOrder {
 
   /** Returns the number of a new request. `end` must be called with it. */
   begin(): number {
+    this.#pace.noteRequest(this.#clock.monotonicMs(), this.#unanswered.size > 0)
     this.#unanswered.add(++this.#count)
     return this.#count
   }
@@ -270,6 +277,7 @@ export class ProduceOrder {
   /** The response goes out, and with it those behind it that are ready. */
   #release(request: number, hasPaused: boolean): void {
     this.#unanswered.delete(request)
+    this.#pace.noteResponse(this.#clock.monotonicMs())
     if (this.#plain.size === 0) return
     const oldest = this.#oldest
     for (const [key, fence] of this.#plain) {

@@ -475,8 +475,8 @@ export interface Batch {
 
 /** Keeps the batches of one connection in order across retriable errors. */
 export interface BatchOrder {
-  /** The same for all batches of the connection. */
-  readonly order: { readonly id: number }
+  /** The same for all batches of the connection. `mayWait`: for a commit that it shares with later batches. */
+  readonly order: { readonly id: number; readonly mayWait?: boolean }
   /** The error that the batch gets because an earlier one got it; null if it may be appended. */
   readonly refusal: Refused | null
   /** Must be called at the moment of a refusal, before a later batch can be appended. */

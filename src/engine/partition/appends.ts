@@ -137,7 +137,9 @@ export class PartitionAppends {
     const { recordCount, lastOffsetDelta, crc, maxTimestamp, baseSequence } = header
     const bytes = batch.bytes.length
     const transaction = batch.transaction ?? transactionPart(header, batch.bytes)
-    const payload = new NewPayload(header, batch.bytes)
+    // A transaction's next step waits for its batches.
+    const mayWait = batch.place?.order.mayWait === true && transaction === null
+    const payload = new NewPayload(header, batch.bytes, mayWait)
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
     const records = lastOffsetDelta + 1
     const toChain = {

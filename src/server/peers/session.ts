@@ -14,7 +14,7 @@ import type { PeerMessage } from '../../node/peer-messages.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
 import { type FrameUse, isRoutine, KeepAlive, type PeerKeepAlive, timingOf } from '../../wire/keep-alive.ts'
-import { connectionKinds, type ReceivedFrame, writePeerFrame } from '../../wire/peer.ts'
+import { connectionKinds, type PeerFrame, type ReceivedFrame, writePeerFrame } from '../../wire/peer.ts'
 import type { Agreement, PeerChannel } from '../../wire/peer-handshake.ts'
 import { type PeerAddress, readAddresses, writeAddresses } from '../../wire/peer-join.ts'
 import { type CallHandler, type CallStream, PeerCalls } from './calls.ts'
@@ -118,7 +118,7 @@ export class Session {
     const { stream, keepAlive } = connection
     if (stream.waitingBytes >= waitingBytesMax[channel] || !isReadableAt(this.#version, message)) return false
     if (!isRoutine(message)) keepAlive.sentMessage(this.#host.clock.monotonicMs())
-    stream.send(encodePeerMessage(message, this.#version))
+    stream.send(frameOf(message, this.#version))
     return true
   }
 
@@ -212,4 +212,14 @@ export class Session {
     const silenceMs = this.#silenceMs(this.#host.clock.monotonicMs())
     if (silenceMs !== null) this.close(`it was silent for ${silenceMs} ms`)
   }
+}
+
+let lastAppend: { readonly message: object; readonly version: number; readonly frame: PeerFrame } | null = null
+
+/** A writer sends the same append to each of its replicas in turn, and it is encoded once. */
+function frameOf(message: PeerMessage, version: number): PeerFrame {
+  if (message.type !== 'chain' || message.message.type !== 'append') return encodePeerMessage(message, version)
+  if (lastAppend?.message !== message.message || lastAppend.version !== version)
+    lastAppend = { message: message.message, version, frame: encodePeerMessage(message, version) }
+  return lastAppend.frame
 }
