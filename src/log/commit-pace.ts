@@ -30,7 +30,7 @@ export function commitPaceSettings(intervalMs: number): CommitPaceSettings | und
 /** One period in so many has no waits. */
 const periodsPerComparison = 20
 /** After so many waits in a row with no batch in their second half, all producers are waiting for their responses. */
-const vainWaitsMax = 6
+const vainWaitsMax = 10
 /** Periods without waits after an attempt that slowed producers; they double with each such attempt in a row. */
 const pausePeriodsMin = 2
 const pausePeriodsMax = 256
@@ -59,6 +59,10 @@ export class CommitPace {
   constructor(clock: Clock, settings: CommitPaceSettings) {
     this.#clock = clock
     this.#settings = settings
+  }
+
+  get isWaiting(): boolean {
+    return this.#attempt !== null
   }
 
   /** What is queued must not wait any longer. */

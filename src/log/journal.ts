@@ -163,6 +163,11 @@ export class Journal {
     this.#sequence = options.at.sequence
   }
 
+  /** It is busy, and commits at intervals. */
+  get isPaced(): boolean {
+    return this.#pace?.isWaiting === true && this.#running !== null
+  }
+
   /** Batches wait for a file: the bound is reached or the disk is full. */
   get stalled(): boolean {
     return this.#stalled

@@ -20,6 +20,7 @@ import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { CopyThrottle } from './copy-throttle.ts'
+import { HeldMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
 import type { Ticker } from './ticker.ts'
 
@@ -46,6 +47,7 @@ export class ChainDriver {
   readonly #observer: NodeObserver | undefined
   #chain: Chain | null = null
   #throttles: Readonly<Record<ThrottleSide, CopyThrottle>> | null = null
+  readonly #held: HeldMessages
   readonly #events: ChainEvent[] = []
   #isStepping = false
   #token = noToken
@@ -55,6 +57,9 @@ export class ChainDriver {
     this.#options = options
     this.#ports = options.ports
     this.#observer = options.ports.observer
+    this.#held = new HeldMessages(options.ports.clock, (to, message) =>
+      this.#ports.network.send(to, 'data', { type: 'chain', message }),
+    )
   }
 
   /** Null until the node is registered: what it answers before would be of a boot that nobody knows. */
@@ -64,6 +69,7 @@ export class ChainDriver {
 
   get needsTicks(): boolean {
     if (this.#chain === null || this.#throttles === null) return false
+    if (this.#held.areAny) return true
     return needsTicks(this.#chain) || this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
   }
 
@@ -96,6 +102,8 @@ export class ChainDriver {
   feed(event: ChainEvent): void {
     if (event.type === 'message') this.#receive(event)
     else this.#feed(event)
+    if (event.type === 'durable') this.#held.release()
+    else if (event.type === 'tick') this.#held.tick(event.nowMs)
     const { ticker } = this.#options
     if (ticker.isResting && this.needsTicks) ticker.hurry()
     if (event.type !== 'tick' || this.#chain === null) return
@@ -135,7 +143,8 @@ export class ChainDriver {
       const partition = chain?.segments.get(message.segment)?.partition
       if (partition !== undefined) this.#throttles?.leader.replied(to, partition, message)
     }
-    this.#ports.network.send(to, channel, { type: 'chain', message })
+    if (channel === 'data') this.#held.send(to, message, this.#ports.store.isPaced === true)
+    else this.#ports.network.send(to, channel, { type: 'chain', message })
   }
 
   #feed(event: ChainEvent): void {
@@ -172,6 +181,7 @@ export class ChainDriver {
   end(): void {
     this.#chain = null
     this.#events.length = 0
+    this.#held.drop()
     const waiting = [...this.#waiting.values()]
     this.#waiting.clear()
     for (const onResult of waiting) onResult({ ok: false, error: 'NOT_LEADER_OR_FOLLOWER', isDefinite: false })

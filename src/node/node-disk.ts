@@ -133,6 +133,10 @@ export class NodeDisk implements NodeStore {
     return this.#parts.store.room.isFull
   }
 
+  get isPaced(): boolean {
+    return this.#parts.store.journal.isPaced
+  }
+
   get space() {
     return this.#parts.store.roomWatch.space
   }

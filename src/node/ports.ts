@@ -64,6 +64,8 @@ export interface NodeStore extends SegmentStore {
   saveIdentity(identity: BootIdentity): void
   /** It waits for room on its disk: others send it nothing new while they can do without. */
   readonly isFull: boolean
+  /** Its journal commits at intervals now. Left out for no. */
+  readonly isPaced?: boolean
   /** Of its disk, some seconds ago. Null or left out where that is not known. */
   readonly space?: Space | null
   /** Whether files are left of a copy that was dropped; of any copy of a topic. */

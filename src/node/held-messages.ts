@@ -1,0 +1,77 @@
+/**
+ * While a node's journal commits at intervals (`log/commit-pace.ts`), its appends to other nodes wait for its next commit, as do its commit
+ * offsets. They then share one write to each node with the acknowledgements of that commit. Messages on a data connection keep their order.
+ *
+ * Bound: `bytesMax` of batches, and `heldMsMax` and a tick where no commit comes, as on a full disk.
+ */
+import type { NodeId } from '../base/ids.ts'
+import type { ChainMessage } from '../chain/messages.ts'
+import { payloadOf } from '../chain/payload.ts'
+import type { Clock } from '../io/clock.ts'
+
+const bytesMax = 512 << 10
+/** A larger batch is worth a write of its own. */
+const batchBytesMax = 64 << 10
+const heldMsMax = 5
+
+type Send = (to: NodeId, message: ChainMessage) => void
+
+export class HeldMessages {
+  readonly #clock: Clock
+  readonly #send: Send
+  readonly #held: { readonly to: NodeId; readonly message: ChainMessage }[] = []
+  /** The memory of the batches stays as it is until these are called. */
+  readonly #giveBacks: (() => void)[] = []
+  #bytes = 0
+  #sinceMs = 0
+
+  constructor(clock: Clock, send: Send) {
+    this.#clock = clock
+    this.#send = send
+  }
+
+  get areAny(): boolean {
+    return this.#held.length > 0
+  }
+
+  /** For a data connection. `isPaced`: the journal commits at intervals now. */
+  send(to: NodeId, message: ChainMessage, isPaced: boolean): void {
+    if (!isPaced || !mayWait(message)) {
+      this.release()
+      this.#send(to, message)
+      return
+    }
+    if (this.#held.length === 0) this.#sinceMs = this.#clock.monotonicMs()
+    this.#held.push({ to, message })
+    if (message.type !== 'append') return
+    for (const batch of message.batches) {
+      const giveBack = payloadOf(batch).hold?.()
+      if (giveBack !== undefined) this.#giveBacks.push(giveBack)
+      this.#bytes += batch.bytes
+    }
+    if (this.#bytes >= bytesMax) this.release()
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs - this.#sinceMs >= heldMsMax) this.release()
+  }
+
+  release(): void {
+    if (this.#held.length === 0) return
+    for (const { to, message } of this.#held.splice(0)) this.#send(to, message)
+    this.drop()
+  }
+
+  /** As if the network had lost them. */
+  drop(): void {
+    this.#held.length = 0
+    this.#bytes = 0
+    for (const giveBack of this.#giveBacks.splice(0)) giveBack()
+  }
+}
+
+function mayWait(message: ChainMessage): boolean {
+  if (message.type !== 'append') return message.type === 'commits'
+  const { batches } = message
+  return batches.length > 0 && batches.every(batch => batch.bytes <= batchBytesMax && payloadOf(batch).mayWait === true)
+}
