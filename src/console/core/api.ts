@@ -29,6 +29,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** How long the node may take to begin its response. */
   readonly timeoutMs?: number
+  /** In place of the session, to log in. */
+  readonly authorization?: string
 }
 
 /** Since when the node has not responded; null while it does. */
@@ -70,6 +72,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
       headers: {
         'x-tidelog-console': '1',
         ...authorization(),
+        ...(options.authorization !== undefined && { authorization: options.authorization }),
         ...(body !== undefined && { 'content-type': 'application/json' }),
       },
       body: body === undefined ? null : JSON.stringify(body),

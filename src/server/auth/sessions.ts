@@ -13,7 +13,7 @@ export const sessionBounds = {
   unusedMsMax: 3_600_000,
   /** One user who logs in again and again ends only sessions of their own. */
   perUserMax: 20,
-  sessionsMax: 10_000,
+  sessionsMax: 2_000,
 }
 
 /** What a client has proved. */
