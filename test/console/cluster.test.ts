@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { startBroker } from '../../src/embed/broker.ts'
+import { startCluster } from '../../src/embed/cluster.ts'
+import { type ConsoleTab, openConsole } from './browser.ts'
+
+const card = ({ page }: ConsoleTab, id: number) => page.getByRole('region', { name: `Node ${id}`, exact: true })
+
+test('a drain asks first, is refused with its reason, shows its end, and can be cancelled', async () => {
+  await using cluster = await startCluster({ http: true, racks: ['<img src=x>', 'b', 'c'] })
+  await cluster.createTopic('orders', { partitions: 6 })
+  await cluster.broker(1).produce('orders', [{ value: 'one' }])
+  await using tab = await openConsole(cluster.broker(1), '/cluster')
+  const { page } = tab
+  await card(tab, 1).getByText('<img src=x>').waitFor()
+  await card(tab, 3).getByText(/of records/).waitFor()
+  assert.equal(await page.getByText('Controller', { exact: true }).count(), 1)
+
+  await page.getByRole('button', { name: 'Drain node 3' }).click()
+  const confirm = page.getByRole('dialog').getByRole('button', { name: 'Drain node' })
+  await confirm.click()
+  await page.getByRole('alert').getByText(/only 2 nodes are left for the replicas of orders/).waitFor()
+  await tab.check('cluster-drain-refused')
+
+  await cluster.add()
+  await confirm.click()
+  await card(tab, 3).getByText('tidelog cluster remove 3').waitFor()
+  await card(tab, 3).getByText('0 partitions').waitFor()
+  await page.getByText('Node 3 began to drain').waitFor()
+  await tab.check('cluster-drained')
+  await card(tab, 3).getByRole('button', { name: 'Cancel the drain' }).click()
+  await page.getByRole('button', { name: 'Drain node 3' }).waitFor()
+})
+
+test('a node that goes away is shown as down with what it lacks; so is the node that serves the page', async () => {
+  await using cluster = await startCluster({ http: true })
+  await cluster.createTopic('orders', { partitions: 3 })
+  await cluster.broker(1).produce('orders', [{ value: 'one' }])
+  await using tab = await openConsole(cluster.broker(1), '/cluster')
+  const { page } = tab
+  await card(tab, 3).getByText(/of records/).waitFor()
+  await cluster.kill(3)
+  await card(tab, 3).getByText('Down', { exact: true }).waitFor()
+  await card(tab, 3).getByText('not known').waitFor()
+  await page.getByRole('heading', { name: 'Degraded' }).waitFor()
+  await page.getByText(/^0 of 3 partitions have all their replicas/).waitFor()
+  await page.getByText('Node 3 went down').waitFor()
+  await tab.check('cluster-degraded')
+  await cluster.restart(3)
+  await page.getByRole('heading', { name: 'Healthy' }).waitFor()
+  await cluster.kill(1)
+  await page.getByText(/This node has not responded since/).waitFor()
+  await card(tab, 2).waitFor()
+})
+
+test('a stateless cluster shows its store and what that costs', async () => {
+  await using cluster = await startCluster({ http: true, stateless: true })
+  await cluster.createTopic('orders', { partitions: 3, configs: { 'tidelog.segment.records': 2 } })
+  for (let i = 0; i < 18; i++) await cluster.broker(1).produce('orders', [{ value: 'x'.repeat(900) }], { partition: i % 3 })
+  await using tab = await openConsole(cluster.broker(2), '/cluster')
+  await tab.page.getByText('Stateless', { exact: true }).waitFor()
+  await tab.page.getByRole('heading', { name: /The object store costs \$[\d,.]+ a month/ }).waitFor()
+  await tab.check('cluster-stateless')
+  await tab.go('/chain')
+  await tab.page.getByRole('gridcell', { name: /Open\..*Object store$/ }).first().waitFor()
+  await tab.check('chain-stateless')
+})
+
+test('a standalone broker has nothing to drain and no store', async () => {
+  await using broker = await startBroker({ http: true })
+  await using tab = await openConsole(broker, '/cluster')
+  await tab.page.getByRole('heading', { name: 'Standalone broker' }).waitFor()
+  await tab.page.getByText(/of records/).waitFor()
+  assert.equal(await tab.page.getByText(/Drain|object store/).count(), 0)
+  await tab.check('cluster-standalone')
+})

@@ -1,0 +1,79 @@
+/**
+ * Makes the README's picture: `npm run picture [-- FILE]`. It starts three real nodes, produces records, kills a node in the middle,
+ * waits until the cluster is healthy again, and photographs the chain.
+ */
+import assert from 'node:assert/strict'
+import { statSync } from 'node:fs'
+import { join } from 'node:path'
+import { Prng } from '../../src/base/prng.ts'
+import type { Chain, Health } from '../../src/server/http/cluster/types.ts'
+import { Cli } from '../support/cli.ts'
+import { Cluster } from '../support/cluster.ts'
+import { json } from '../support/http.ts'
+import { eventually } from '../support/waiting.ts'
+import { closeBrowser, openConsole } from './browser.ts'
+
+const file = process.argv[2] ?? join(import.meta.dirname, '../../docs/console.png')
+const bytesMax = 200_000
+const waitMs = 60_000
+const victim = 2
+
+/** `loads`: the records that each partition gets in a round. */
+const topics = [
+  { name: 'clicks', writer: 'rotate', loads: [170, 135, 150] },
+  { name: 'orders', writer: 'sticky', loads: [120, 145, 100, 130, 85, 110] },
+]
+
+await using cluster = await Cluster.start(['--rack', 'a,b,c'])
+const { kafka, http } = cluster.node(1)
+const random = new Prng(7)
+
+async function produce(rounds: number): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
+    for (const { name, loads } of topics) {
+      const records = loads.flatMap((load, partition) =>
+        Array.from({ length: load }, () => {
+          const value = JSON.stringify({ amount: random.between(1, 500), note: 'x'.repeat(2_000) })
+          return { partition, key: `customer-${random.between(1, 1_000)}`, value }
+        }),
+      )
+      const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ records }) }
+      const url = `http://localhost:${http}/api/v1/topics/${name}/records`
+      await eventually(waitMs, 'an acknowledgement', async () => (await fetch(url, request)).ok)
+    }
+  }
+}
+
+for (const { name, writer, loads } of topics) {
+  const configs = ['--config', `segment.bytes=${1 << 20}`, '--config', `tidelog.segment.writer=${writer}`]
+  const words = ['topic', 'create', name, '--partitions', String(loads.length), ...configs]
+  const { code, stderr } = await new Cli(`localhost:${kafka}`).run(words)
+  assert.equal(code, 0, stderr)
+}
+await produce(26)
+process.kill(cluster.node(victim).pid, 'SIGSTOP')
+await produce(18)
+cluster.kill(victim)
+await eventually(waitMs, 'the restart', () => cluster.recoveries > 0)
+await eventually(waitMs, 'health', async () => (await json<Health>(http, '/api/v1/health')).status === 'healthy', 250)
+await eventually(
+  waitMs,
+  'an even share',
+  async () => (await json<Chain>(http, '/api/v1/chain')).nodes.every(({ writes }) => writes === 3),
+  250,
+)
+await produce(16)
+
+try {
+  const screen = { viewport: { width: 1200, height: 800 }, deviceScaleFactor: 1.5, colorScheme: 'dark' } as const
+  await using tab = await openConsole(`localhost:${http}`, '/chain?events=changes', screen)
+  await tab.page.getByText(/^Failover: /).first().waitFor()
+  await tab.page.getByRole('rowgroup').last().getByRole('gridcell', { name: /its writer was gone/ }).first().hover()
+  await tab.page.evaluate('document.fonts.ready')
+  await tab.page.screenshot({ path: file, fullPage: true })
+} finally {
+  await closeBrowser()
+}
+const { size } = statSync(file)
+assert.ok(size < bytesMax, `${file} has ${size} bytes, and should have fewer than ${bytesMax}`)
+console.log(`${file}: ${size} bytes`)
