@@ -12,26 +12,38 @@ test('one sees a writer die, the next take over, and a new node take its share',
   await using cluster = await startCluster({ http: true })
   await cluster.createTopic('orders', { partitions: 8, configs: { 'tidelog.segment.records': 10 } })
   const produce = async (rounds: number) => {
-    for (let i = 0; i < rounds * 8; i++) await cluster.broker(1).produce('orders', records(5, 300 + 90 * (i % 8)), { partition: i % 8 })
+    for (let i = 0; i < rounds * 8; i++)
+      await cluster.broker(1).produce('orders', records(5, 300 + 90 * (i % 8)), { partition: i % 8 })
   }
   await produce(5)
   await using tab = await openConsole(cluster.broker(1), '/chain')
   const { page } = tab
-  await segments(tab, /^Written by node 2\. Open\./).first().waitFor()
+  await segments(tab, /^Written by node 2\. Open\./)
+    .first()
+    .waitFor()
   const writers = page.getByRole('list', { name: 'Writers' }).getByRole('listitem')
 
   await cluster.kill(2)
-  await segments(tab, /^Written by node 2\. Sealed: its writer was gone/).first().waitFor()
-  await writers.filter({ hasText: /node 2writes 0 of 8 partitionsDown/ }).waitFor()
-  await page.getByText(/^Failover: .* from node 2 · orders/).first().waitFor()
+  await segments(tab, /^Written by node 2\. Sealed: its writer was gone/)
+    .first()
+    .waitFor()
+  await writers.filter({ hasText: /Node 2 writes 0 of 8 partitionsDown/ }).waitFor()
+  await page
+    .getByText(/^Failover: .* from node 2 \(orders\)/)
+    .first()
+    .waitFor()
   await produce(3)
-  await segments(tab, /its writer was gone/).first().hover()
+  await segments(tab, /its writer was gone/)
+    .first()
+    .hover()
   await tab.check('chain-failover')
 
   await cluster.restart(2)
   await cluster.add()
-  await writers.filter({ hasText: /node 4writes [1-3] of 8/ }).waitFor()
-  await segments(tab, /^Written by node 4\. Open\./).first().waitFor()
+  await writers.filter({ hasText: /Node 4 writes [1-3] of 8/ }).waitFor()
+  await segments(tab, /^Written by node 4\. Open\./)
+    .first()
+    .waitFor()
   await page.getByText('Node 4 joined the cluster').waitFor()
 })
 
@@ -44,8 +56,18 @@ test('width follows bytes; the keyboard reaches each segment; long chains and ma
   await using tab = await openConsole(broker, '/chain')
   const { page } = tab
   await page.getByText('Partitions 1–24 of 31').waitFor()
-  assert.equal(await page.getByRole('rowgroup').first().getByRole('gridcell', { name: /^Written by/ }).count(), 40)
-  const ofSizes = page.getByRole('rowgroup').last().getByRole('gridcell', { name: /^Written by/ })
+  assert.equal(
+    await page
+      .getByRole('rowgroup')
+      .first()
+      .getByRole('gridcell', { name: /^Written by/ })
+      .count(),
+    40,
+  )
+  const ofSizes = page
+    .getByRole('rowgroup')
+    .last()
+    .getByRole('gridcell', { name: /^Written by/ })
   const [small, large] = [await ofSizes.nth(0).boundingBox(), await ofSizes.nth(1).boundingBox()]
   assert.equal(Math.round(large!.width / small!.width), 3)
   await tab.check('chain-standalone')

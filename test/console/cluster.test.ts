@@ -13,13 +13,18 @@ test('a drain asks first, is refused with its reason, shows its end, and can be 
   await using tab = await openConsole(cluster.broker(1), '/cluster')
   const { page } = tab
   await card(tab, 1).getByText('<img src=x>').waitFor()
-  await card(tab, 3).getByText(/of records/).waitFor()
+  await card(tab, 3)
+    .getByText(/of records/)
+    .waitFor()
   assert.equal(await page.getByText('Controller', { exact: true }).count(), 1)
 
   await page.getByRole('button', { name: 'Drain node 3' }).click()
   const confirm = page.getByRole('dialog').getByRole('button', { name: 'Drain node' })
   await confirm.click()
-  await page.getByRole('alert').getByText(/only 2 nodes are left for the replicas of orders/).waitFor()
+  await page
+    .getByRole('alert')
+    .getByText(/only 2 nodes are left for the replicas of orders/)
+    .waitFor()
   await tab.check('cluster-drain-refused')
 
   await cluster.add()
@@ -38,7 +43,9 @@ test('a node that goes away is shown as down with what it lacks; so is the node 
   await cluster.broker(1).produce('orders', [{ value: 'one' }])
   await using tab = await openConsole(cluster.broker(1), '/cluster')
   const { page } = tab
-  await card(tab, 3).getByText(/of records/).waitFor()
+  await card(tab, 3)
+    .getByText(/of records/)
+    .waitFor()
   await cluster.kill(3)
   await card(tab, 3).getByText('Down', { exact: true }).waitFor()
   await card(tab, 3).getByText('not known').waitFor()
@@ -56,13 +63,17 @@ test('a node that goes away is shown as down with what it lacks; so is the node 
 test('a stateless cluster shows its store and what that costs', async () => {
   await using cluster = await startCluster({ http: true, stateless: true })
   await cluster.createTopic('orders', { partitions: 3, configs: { 'tidelog.segment.records': 2 } })
-  for (let i = 0; i < 18; i++) await cluster.broker(1).produce('orders', [{ value: 'x'.repeat(900) }], { partition: i % 3 })
+  for (let i = 0; i < 18; i++)
+    await cluster.broker(1).produce('orders', [{ value: 'x'.repeat(900) }], { partition: i % 3 })
   await using tab = await openConsole(cluster.broker(2), '/cluster')
   await tab.page.getByText('Stateless', { exact: true }).waitFor()
-  await tab.page.getByRole('heading', { name: /The object store costs \$[\d,.]+ a month/ }).waitFor()
+  await tab.page.getByText(/^About \$[\d,.]+ a month/).waitFor()
   await tab.check('cluster-stateless')
   await tab.go('/chain')
-  await tab.page.getByRole('gridcell', { name: /Open\..*Object store$/ }).first().waitFor()
+  await tab.page
+    .getByRole('gridcell', { name: /Open\..*Object store$/ })
+    .first()
+    .waitFor()
   await tab.check('chain-stateless')
 })
 

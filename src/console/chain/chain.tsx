@@ -11,7 +11,7 @@ import { SearchBox, Segmented } from '../ui/form.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Pager, Table } from '../ui/table.tsx'
-import { Text } from '../ui/text.tsx'
+import { classes, Text } from '../ui/text.tsx'
 import { Key, Picture, type PictureProps, Replicas } from './picture.tsx'
 import { Timeline } from './timeline.tsx'
 import { offsetsText, placeNames, stateText } from './words.ts'
@@ -48,35 +48,39 @@ export function TopicChain({ topic }: { readonly topic?: string }) {
   })
   return (
     <>
-      {chain.data !== undefined && chain.data.total > 0 && <Writers {...chain.data} />}
-      <Card flush>
-        <div class="toolbar">
-          {topic === undefined && (
-            <SearchBox label="Filter topics" value={match} onChange={q => setQuery({ q, after: null })} />
-          )}
-          {partition !== '' && (
-            <Button small icon="close" label="Show all partitions" onClick={() => setQuery({ partition: null })}>
-              Partition <Text value={partition} max={12} />
+      {chain.data !== undefined && chain.data.total > 0 && chain.data.nodes.length > 1 && <Writers {...chain.data} />}
+      <div
+        class={classes('chain-columns', view !== 'table' && 'beside', chain.data?.nodes.length === 1 && 'standalone')}
+      >
+        <Card flush>
+          <div class="toolbar">
+            {topic === undefined && (
+              <SearchBox label="Filter topics" value={match} onChange={q => setQuery({ q, after: null })} />
+            )}
+            {partition !== '' && (
+              <Button small icon="close" label="Show all partitions" onClick={() => setQuery({ partition: null })}>
+                Partition <Text value={partition} max={12} />
+              </Button>
+            )}
+            <span class="push" />
+            <Button small icon={isPaused ? 'play' : 'pause'} onClick={() => setPaused(!isPaused)}>
+              {isPaused ? 'Resume' : 'Pause'}
             </Button>
-          )}
-          <span class="push" />
-          <Button small icon={isPaused ? 'play' : 'pause'} onClick={() => setPaused(!isPaused)}>
-            {isPaused ? 'Resume' : 'Pause'}
-          </Button>
-          <Segmented label="View" options={views} value={view} onChange={setView} />
-        </div>
-        <Loaded from={chain}>
-          {data => (
-            <Partitions
-              chain={data}
-              isTable={view === 'table'}
-              namesTopics={topic === undefined}
-              isFiltered={match + partition !== ''}
-            />
-          )}
-        </Loaded>
-      </Card>
-      <Timeline topic={topic} eventsMax={8} />
+            <Segmented label="View" options={views} value={view} onChange={setView} />
+          </div>
+          <Loaded from={chain}>
+            {data => (
+              <Partitions
+                chain={data}
+                isTable={view === 'table'}
+                namesTopics={topic === undefined}
+                isFiltered={match + partition !== ''}
+              />
+            )}
+          </Loaded>
+        </Card>
+        <Timeline topic={topic} eventsMax={10} />
+      </div>
     </>
   )
 }
@@ -87,9 +91,10 @@ function Writers({ nodes, total }: Chain) {
       {nodes.map(node => (
         <li key={node.id} class={node.up ? undefined : 'down'} style={{ '--color': nodeColor(node.id) }}>
           <div class="row">
-            <NodeChip id={node.id} hollow={!node.up} />
+            <span class="writer-mark" />
             <span>
-              writes <strong>{count(node.writes)}</strong> of {plural(total, 'partition')}
+              <strong>Node {node.id}</strong> writes <strong>{count(node.writes)}</strong> of{' '}
+              {plural(total, 'partition')}
             </span>
             <NodeBadge {...node} />
           </div>

@@ -61,7 +61,7 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
   }
 
   return (
-    <div class="chain" onPointerLeave={event => event.pointerType === 'mouse' && setActiveKey(null)}>
+    <div class="chain">
       <div
         role="grid"
         aria-label="Segments of each partition, the oldest first"
@@ -75,7 +75,11 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
           const scale = Math.max(...ofTopic.map(shownBytes), 1)
           const hasOlder = ofTopic.some(({ older }) => older.segments > 0)
           return (
-            <div key={topic} role="rowgroup" class="chain-topic">
+            <div
+              key={topic}
+              role="rowgroup"
+              style={{ '--segments': Math.max(...ofTopic.map(one => one.segments.length)) }}
+            >
               {namesTopics && (
                 <div role="row">
                   <div role="rowheader" class="chain-name">
@@ -108,7 +112,7 @@ interface RowProps extends Pick<PictureProps, 'isUp'> {
   readonly hasOlder: boolean
   readonly prefix: string
   readonly activeKey: string | null
-  readonly setActiveKey: (key: string) => void
+  readonly setActiveKey: (key: string | null) => void
 }
 
 function Row({ partition, scale, hasOlder, isUp, prefix, activeKey, setActiveKey }: RowProps) {
@@ -151,8 +155,9 @@ function Row({ partition, scale, hasOlder, isUp, prefix, activeKey, setActiveKey
                 wasRecovered(segment) && 'recovered',
                 key === activeKey && 'active',
               )}
-              style={{ '--color': nodeColor(segment.writer), width: `${((segment.bytes ?? 0) / scale) * 100}%` }}
+              style={{ '--color': nodeColor(segment.writer), '--share': (segment.bytes ?? 0) / scale }}
               onPointerEnter={() => setActiveKey(key)}
+              onPointerLeave={event => event.pointerType === 'mouse' && setActiveKey(null)}
             >
               <span class="segment-bar" aria-hidden="true">
                 <span>{segment.writer}</span>
@@ -248,7 +253,7 @@ export function Key({ hasStore }: { readonly hasStore: boolean }) {
       <span>{sample('open')}Open</span>
       <span>{sample('sealed recovered')}Sealed by a failover</span>
       {hasStore && <span>{sample('sealed in-store')}In the object store only</span>}
-      <span>
+      <span class="of-replicas">
         <span class="segment-replicas">
           <i />
           <i />

@@ -44,6 +44,8 @@ export function Timeline({ topic, eventsMax }: TimelineProps) {
   )
 }
 
+const day = new Intl.DateTimeFormat('en-US', { month: 'short', day: 'numeric' })
+
 function List({ events }: { readonly events: readonly TimelineEvent[] }) {
   if (events.length === 0) return <p class="muted">Nothing has happened yet.</p>
   const today = new Date().toDateString()
@@ -52,15 +54,15 @@ function List({ events }: { readonly events: readonly TimelineEvent[] }) {
       {events.map(event => (
         <li class={`tone-${tones[event.kind] ?? 'neutral'}`}>
           <time title={dateTime(event.atMs)}>
-            {new Date(event.atMs).toDateString() === today ? clockTime(event.atMs) : dateTime(event.atMs).slice(0, 10)}
+            {new Date(event.atMs).toDateString() === today ? clockTime(event.atMs) : day.format(event.atMs)}
           </time>
           <span>
             {eventText(event)}
             {'topics' in event && (
               <span class="muted">
-                {' · '}
+                {' ('}
                 <Text value={event.topics.join(', ')} max={120} />
-                {event.topicCount > event.topics.length && ` and ${event.topicCount - event.topics.length} more`}
+                {event.topicCount > event.topics.length && ` and ${event.topicCount - event.topics.length} more`})
               </span>
             )}
           </span>

@@ -87,8 +87,8 @@ function Behind({ copies, behind, behindBytes }: Pick<ClusterNode, 'copies' | 'b
       {count(copies)}
       {behind > 0 && (
         <span class="toned tone-warning">
-          {' '}
-          ({count(behind)} behind{behindBytes > 0 && `, ${bytes(behindBytes)}`})
+          {' · '}behind in {plural(behind, 'partition')}
+          {behindBytes > 0 && `, ${bytes(behindBytes)}`}
         </span>
       )}
     </>

@@ -33,14 +33,20 @@ export function StoreCostCard() {
   const lines = [{ ...storage, name: 'Storage', amount: bytes(storage.bytes) }, ...requests]
   const ofTopics = topics.map(topic => ({ ...topic, amount: bytes(topic.bytes) }))
   return (
-    <Card flush title={`The object store costs ${dollars(cost.dollars)} a month`}>
+    <Card
+      flush
+      title="Cost of the object store"
+      subtitle={`About ${dollars(cost.dollars).replace('< ', '')} a month at the present load`}
+    >
       <Table label="Cost by kind" columns={columns('Kind', 'Amount')} rows={lines} rowKey={line => line.name} />
       {topics.length > 0 && (
         <Table label="Cost by topic" columns={columns('Topic', 'Stored')} rows={ofTopics} rowKey={line => line.name} />
       )}
       <p class="muted small">
-        Projected from {duration(measuredSeconds * 1000)} or more of requests, at the prices in{' '}
-        <code>tidelog.store.prices</code>.
+        Requests are projected from each node’s count since its start, {duration(measuredSeconds * 1000)} ago for the
+        newest
+        {measuredSeconds < 600 && ', so the figure is still rough'}. Those for metadata and journals belong to no topic.
+        Prices are from <code>tidelog.store.prices</code>.
         {uncountedNodes.length > 0 && ` The requests of ${nodesText(uncountedNodes)} are not known, and not included.`}
       </p>
     </Card>

@@ -52,5 +52,5 @@ function summaryOf(status: HealthStatus, nodeCount: number | null): string {
   if (status === 'degraded') return 'Clients can write and read, but something needs attention.'
   if (nodeCount === null) return 'Every partition that you may see has a leader and all its replicas.'
   if (nodeCount === 1) return 'The broker is up and serves every partition.'
-  return `All ${nodeCount} nodes are up, and every partition has a leader and all its replicas.`
+  return `All ${nodeCount} nodes are up, every partition has a leader, and no replica is missing.`
 }

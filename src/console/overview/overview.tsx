@@ -9,6 +9,7 @@ import { Loaded } from '../ui/state.tsx'
 import { Charts, useHistory } from './charts.tsx'
 import { FirstRecord } from './first-record.tsx'
 import { HealthCard } from './health.tsx'
+import { LaggingGroups } from './lagging.tsx'
 
 export function OverviewScreen() {
   const health = useApi<Health>('health', { everyMs: 3_000 })
@@ -52,7 +53,8 @@ function Traffic({ topics, partitions, nodes }: Health) {
         <Stat label="Bytes fetched" value={byteRate(current?.bytesOut)} note={note} />
       </Stats>
       <Loaded from={history}>{data => <Charts history={data} />}</Loaded>
-      <div class="columns">
+      <div class="columns overview-lists">
+        <LaggingGroups />
         <Timeline eventsMax={6} />
       </div>
     </>

@@ -1,5 +1,5 @@
 /** What happened to the caller's topics and, for a caller who may describe the cluster, to the nodes. */
-import { chainEvents } from '../../../broker/activity/chain-events.ts'
+import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
 import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
 import { inTurns } from '../../../io/steps.ts'
@@ -11,6 +11,8 @@ import type { Timeline, TimelineEvent } from './types.ts'
 /** Of each kind, so that frequent rolls do not push a failover out. */
 export const eventsOfKindMax = 30
 
+const leaseMsMax = 10_000
+
 export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise<Timeline> {
   const { topic } = parametersOf(query, ['topic'])
   const { metadata } = seen.engine().node
@@ -20,7 +22,7 @@ export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise
     maySeeCluster(seen) ? nodeEvents(seen) : [],
   ])
   const events: TimelineEvent[] = [
-    ...ofNodes.map(({ kind, atMs, nodeId: node }) => ({ kind, atMs: Math.round(atMs), node })),
+    ...ofNodes.map(event => ({ kind: event.kind, atMs: Math.round(timeOf(event, seals)), node: event.nodeId })),
     ...seals.map(({ to, topics, ...seal }) => ({
       ...seal,
       to: [...to].sort((a, b) => a - b),
@@ -30,6 +32,13 @@ export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise
   ]
   const newest = [...Map.groupBy(events, ({ kind }) => kind).values()].flatMap(ofKind => ofKind.slice(-eventsOfKindMax))
   return { events: newest.sort((a, b) => a.atMs - b.atMs).reverse() }
+}
+
+/** A failover begins when the connections break, and the node counts as down when its lease is over, a few seconds later. */
+function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[]): number {
+  const isCause = (seal: ChainEvent) =>
+    seal.kind === 'failover' && seal.from === nodeId && seal.atMs <= atMs && atMs - seal.atMs < leaseMsMax
+  return (kind === 'down' ? seals.findLast(isCause)?.atMs : undefined) ?? atMs
 }
 
 async function nodeEvents({ broker }: Seen): Promise<NodeEvent[]> {

@@ -1,0 +1,47 @@
+/** The groups and queues that are furthest behind. */
+import type { GroupSummaries } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { count, duration } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href } from '../core/router.ts'
+import { Card } from '../ui/page.tsx'
+import { Loaded } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+
+const columns: Column<GroupSummaries['groups'][number]>[] = [
+  {
+    id: 'group',
+    label: 'Group',
+    grow: true,
+    cell: ({ id, type }) => (
+      <a href={href([type === 'share' ? 'queues' : 'groups', id])}>
+        <Text value={id} clip />
+      </a>
+    ),
+  },
+  { id: 'members', label: 'Members', numeric: true, wideOnly: true, cell: ({ members }) => count(members) },
+  { id: 'lag', label: 'Records', numeric: true, cell: ({ lag }) => count(lag) },
+  { id: 'time', label: 'Behind', numeric: true, cell: ({ lagSeconds }) => duration(lagSeconds && lagSeconds * 1000) },
+]
+
+export function LaggingGroups() {
+  const summaries = useApi<GroupSummaries>(apiPath(['summaries', 'groups'], { sort: '-lag', limit: 5 }), {
+    everyMs: 5_000,
+  })
+  return (
+    <Card flush title="Groups with the most lag" actions={<a href={href(['groups'])}>All groups</a>}>
+      <Loaded from={summaries}>
+        {({ groups, complete }) => (
+          <>
+            {groups.length > 0 && (
+              <Table label="Groups with the most lag" columns={columns} rows={groups} rowKey={({ id }) => id} />
+            )}
+            {!complete && <p class="muted">Some groups may be missing, because a coordinator does not respond.</p>}
+            {complete && groups.length === 0 && <p class="muted">No group has consumed anything yet.</p>}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  )
+}
