@@ -1,0 +1,73 @@
+/** "May this user do that?": the node's authorizer answers, and names the ACL that decides. */
+import type { AclDecision } from '../../server/http/access/types.ts'
+import { apiPath } from '../core/api.ts'
+import { useApi } from '../core/load.ts'
+import { useParam } from '../core/router.ts'
+import { Input, Select } from '../ui/form.tsx'
+import { Card } from '../ui/page.tsx'
+import { Loaded, Notice } from '../ui/state.tsx'
+import { AclSentence, labelOf, operationsOf, resourceOptions, useUserNames } from './acl-parts.tsx'
+
+export function Check() {
+  const [user, setUser] = useParam('user')
+  const [givenType, setType] = useParam('resource', 'topic')
+  const [givenOperation, setOperation] = useParam('operation')
+  const [name, setName] = useParam('name')
+  const [host, setHost] = useParam('host')
+  const userNames = useUserNames()
+  const resourceType = resourceOptions.find(([type]) => type === givenType)?.[0] ?? 'topic'
+  const operations: readonly string[] = operationsOf[resourceType]
+  const operation = operations.includes(givenOperation) ? givenOperation : operations[0]!
+  const isCluster = resourceType === 'cluster'
+  const isComplete = user.trim() !== '' && (isCluster || name.trim() !== '')
+  const query = { principal: user.trim(), operation, resourceType, resourceName: name.trim(), host: host.trim() }
+  const decision = useApi<AclDecision>(isComplete ? apiPath(['acls', 'decision'], query) : null)
+  return (
+    <Card title="May this user do that?" subtitle="The authorizer that checks Kafka clients gives the answer.">
+      <div class="stack">
+        <div class="access-question">
+          <Input label="User" value={user} onChange={setUser} suggestions={userNames} />
+          <Select
+            label="Operation"
+            options={operations.map(one => [one, labelOf(one)] as const)}
+            value={operation}
+            onChange={setOperation}
+          />
+          <Select label="Resource" options={resourceOptions} value={resourceType} onChange={setType} />
+          {!isCluster && <Input label="Name" value={name} onChange={setName} mono />}
+          <Input label="From address" value={host} onChange={setHost} placeholder="Optional" mono />
+        </div>
+        <div class="stack access-answer" aria-live="polite">
+          {isComplete ? (
+            <Loaded from={decision}>{answer => <Answer {...answer} />}</Loaded>
+          ) : (
+            <p class="muted">Enter a user{!isCluster && ' and a name'} to see the answer.</p>
+          )}
+          {decision.data?.allowed === false && resourceType === 'topic' && operation === 'create' && (
+            <p class="muted">A user with Create on the cluster may still create this topic.</p>
+          )}
+        </div>
+      </div>
+    </Card>
+  )
+}
+
+function Answer({ allowed, reason, acl }: AclDecision) {
+  const why = {
+    'not-enforced': 'ACLs are not enforced, because the cluster has no user.',
+    'super-user': 'ACLs do not restrict a super user.',
+    acl: allowed ? 'This ACL allows it, and none denies it:' : 'This ACL denies it, and a deny overrides every allow:',
+    'no-matching-acl': 'The resource has ACLs, but none of them allows this.',
+    'resource-without-acls': allowed
+      ? 'The resource has no ACL, and allow.everyone.if.no.acl.found is set.'
+      : 'The resource has no ACL, and what no ACL allows is denied.',
+  }[reason]
+  return (
+    <>
+      <Notice tone={allowed ? 'good' : 'warning'} title={allowed ? 'Allowed' : 'Denied'}>
+        {why}
+      </Notice>
+      {acl && <AclSentence acl={acl} />}
+    </>
+  )
+}

@@ -1,0 +1,137 @@
+/** Shows the login page in place of the console while the node asks for a login. The URL stays, so the user arrives where they meant to. */
+import { type ComponentChildren, Fragment } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { SessionInfo } from '../../server/http/access/types.ts'
+import { loginsRequired } from '../core/api.ts'
+import { dateTime } from '../core/format.ts'
+import { useAction, useLoad } from '../core/load.ts'
+import { useStore } from '../core/store.ts'
+import { Button } from '../ui/button.tsx'
+import { Input, Segmented, TextArea } from '../ui/form.tsx'
+import { Icon, Logo } from '../ui/icon.tsx'
+import { useTitle } from '../ui/page.tsx'
+import { Notice, ProblemNotice } from '../ui/state.tsx'
+import { Text } from '../ui/text.tsx'
+import { hasExpired, loadSession, logInByPassword, logInByToken, logOut, sessionInfo } from './login.ts'
+
+export function Gate({ children }: { readonly children: ComponentChildren }) {
+  const { problem, reload } = useLoad('session', loadSession, { everyMs: 30_000 })
+  useEffect(() => loginsRequired.subscribe(reload), [])
+  const info = useStore(sessionInfo)
+  if (info === null) {
+    if (problem === null) return null
+    return (
+      <Entrance title="The console is not available">
+        <ProblemNotice problem={problem} onRetry={reload} />
+      </Entrance>
+    )
+  }
+  if (info.authentication === 'required') return <Login methods={info.methods} />
+  return <Fragment key={info.user}>{children}</Fragment>
+}
+
+function Entrance({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+  useTitle(title)
+  return (
+    <main class="entrance">
+      <Logo />
+      <div class="card entrance-card stack">
+        <div>
+          <h1>{title}</h1>
+          <div class="muted mono">{location.host}</div>
+        </div>
+        {children}
+      </div>
+      <Waves />
+    </main>
+  )
+}
+
+/** The logo's segmented waves, across the foot of the page. */
+function Waves() {
+  const wave = (y: number) => `M-100 ${y}q100-44 200 0${'t200 0'.repeat(12)}`
+  return (
+    <svg class="entrance-waves" viewBox="0 0 2400 170" preserveAspectRatio="xMidYMax slice" aria-hidden="true">
+      <path d={wave(40)} stroke-dasharray="260 26 120 26 380 26" />
+      <path d={wave(84)} stroke-dasharray="90 26 340 26 190 26" />
+      <path d={wave(128)} stroke-dasharray="180 26 70 26 300 26" />
+    </svg>
+  )
+}
+
+function Login({ methods }: Pick<SessionInfo, 'methods'>) {
+  const [chosen, setChosen] = useState<'password' | 'token'>('password')
+  const [user, setUser] = useState('')
+  const [password, setPassword] = useState('')
+  const [token, setToken] = useState('')
+  const { run, isBusy, problem } = useAction()
+  const isAgain = useStore(hasExpired)
+  const method = methods.includes(chosen) ? chosen : methods[0]
+  useEffect(() => document.querySelector<HTMLElement>('.entrance .input')?.focus(), [])
+  if (method === undefined) {
+    return (
+      <Entrance title="Log in">
+        <Notice tone="warning" title="This connection is not encrypted.">
+          The node accepts passwords only over TLS or from its own machine. Give it a certificate, or open the console
+          through a tunnel to localhost.
+        </Notice>
+      </Entrance>
+    )
+  }
+  const submit = (event: Event) => {
+    event.preventDefault()
+    if (!isBusy) run(() => (method === 'token' ? logInByToken(token) : logInByPassword(user.trim(), password)))
+  }
+  const isWrong = method === 'password' && problem?.code === 'LOGIN_REQUIRED'
+  const options = [
+    ['password', 'Password'],
+    ['token', 'Token'],
+  ] as const
+  return (
+    <Entrance title="Log in">
+      {isAgain && problem === null && <Notice>Your session has ended. Log in again to continue.</Notice>}
+      <form class="stack" onSubmit={submit}>
+        {methods.length > 1 && <Segmented label="Log in with" options={options} value={method} onChange={setChosen} />}
+        {method === 'token' ? (
+          <TextArea label="Access token" value={token} onChange={setToken} help="From your identity provider." />
+        ) : (
+          <>
+            <Input label="User" value={user} onChange={setUser} autocomplete="username" required />
+            <Input
+              label="Password"
+              type="password"
+              value={password}
+              onChange={setPassword}
+              autocomplete="current-password"
+              required
+            />
+          </>
+        )}
+        {isWrong ? (
+          <Notice tone="bad" title="The user or the password is wrong." />
+        ) : (
+          <ProblemNotice problem={problem} />
+        )}
+        <Button submit kind="primary" busy={isBusy}>
+          Log in
+        </Button>
+      </form>
+    </Entrance>
+  )
+}
+
+export function Account() {
+  const info = useStore(sessionInfo)
+  if (info?.user == null) return null
+  const { user, authentication, expiresAtMs } = info
+  const how = expiresAtMs === null ? `Identified by ${authentication}` : `Logged in until ${dateTime(expiresAtMs)}`
+  return (
+    <div class="account">
+      <span class="account-name wide-only" title={how}>
+        <Icon name="user" />
+        <Text value={user} clip />
+      </span>
+      {authentication === 'session' && <Button kind="quiet" icon="logout" label="Log out" onClick={logOut} />}
+    </div>
+  )
+}

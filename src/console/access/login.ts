@@ -1,0 +1,54 @@
+/** Begins and ends the browser's session at this node. */
+import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
+import { get, post, refresh } from '../core/api.ts'
+import { sessionToken, setSession, setSessionToken } from '../core/session.ts'
+import { Store } from '../core/store.ts'
+
+/** What the node last said about this browser. */
+export const sessionInfo = new Store<SessionInfo | null>(null)
+/** Whether the last session ended without a logout. */
+export const hasExpired = new Store(false)
+
+export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
+  const sent = sessionToken()
+  const info = await get<SessionInfo>('session', signal)
+  const hasEnded = sent !== null && info.authentication !== 'session'
+  if (hasEnded && sessionToken() === sent) {
+    setSessionToken(null)
+    hasExpired.set(true)
+  }
+  // Without the old session, a certificate may identify the browser.
+  if (sessionToken() !== sent) return loadSession(signal)
+  setSession({ user: info.user, readOnlyReason: info.changes.reason })
+  sessionInfo.set(info)
+  return info
+}
+
+export function logInByPassword(user: string, password: string): Promise<void> {
+  return logIn(`Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`)
+}
+
+export function logInByToken(pasted: string): Promise<void> {
+  const token = pasted.replace(/^\s*bearer\s/i, '').replace(/\s/g, '')
+  // A header cannot carry other characters, and no token has them.
+  if (!/^[!-~]+$/.test(token)) throw new Error('this is not a token')
+  return logIn(`Bearer ${token}`)
+}
+
+async function logIn(authorization: string): Promise<void> {
+  const { session } = await post<NewSession>('session', {}, { authorization })
+  setSessionToken(session)
+  hasExpired.set(false)
+}
+
+/** The browser forgets the session even if the node does not respond. */
+export async function logOut(): Promise<void> {
+  const ending = post('session', {}, { method: 'DELETE', timeoutMs: 3_000 })
+  setSessionToken(null)
+  await ending.catch(() => {})
+  // Nothing that the user has seen stays in the page.
+  location.reload()
+}
+
+/** Another tab has logged in or out. */
+addEventListener('storage', ({ key }) => key?.endsWith('.session') && refresh())
