@@ -502,8 +502,8 @@ export class Broker implements AsyncDisposable {
   async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<AnswerFrame | null> {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
     const forPeers = connection === peerConnection ? this.#peerHandlers.get(apiKey) : undefined
-    const ofTools = this.#toolHandlers.get(apiKey) ?? backupHandlers.get(apiKey)
-    const handler = this.#handlers.get(apiKey) ?? forPeers ?? ofTools
+    const handler =
+      this.#handlers.get(apiKey) ?? forPeers ?? this.#toolHandlers.get(apiKey) ?? backupHandlers.get(apiKey)
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
@@ -641,12 +641,12 @@ async function meet(
 
 function withReleases(answer: SentRope, releases: readonly (() => void)[]): AnswerFrame {
   if (releases.length === 0) return answer
-  return {
-    ...answer,
-    release: () => {
-      for (const release of releases) release()
-    },
+  const release = () => {
+    for (const one of releases) one()
   }
+  return answer.inFiles === undefined
+    ? { chunks: answer.chunks, length: answer.length, release }
+    : { ...answer, release }
 }
 
 /**

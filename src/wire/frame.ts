@@ -115,6 +115,8 @@ export class FrameReader {
       if (this.#ahead === 0) return null
       this.#readLength()
     }
+    const isWhole = this.#parts.length === 0 && this.#at + this.#frameBytes <= (this.#chunks[0]?.length ?? -1)
+    if (isWhole && this.#frameBytes > 0) return this.#takeWhole()
     while (this.#filled < this.#frameBytes) {
       if (this.#ahead === 0) return null
       this.#fill()
@@ -138,6 +140,19 @@ export class FrameReader {
     const length = this.#frameBytes
     if (length < bytesMin) throw new ProtocolError(`a frame of ${length} bytes is shorter than any header`)
     if (length > bytesMax) throw new ProtocolError(tooLong(length, bytesMax))
+  }
+
+  /** Of a frame that lies in the first chunk, as nearly all do. */
+  #takeWhole(): ArrivedFrame {
+    const length = this.#frameBytes
+    const pooled = length < pooledBytesMin ? undefined : this.#memory?.take(length)
+    const bytes = pooled === undefined ? Buffer.allocUnsafe(length) : pooled.bytes.subarray(0, length)
+    ;(this.#chunks[0] as Buffer).copy(bytes, 0, this.#at, this.#at + length)
+    this.#advance(length)
+    this.#lengthRead = 0
+    this.#frameBytes = 0
+    const chunks = [bytes]
+    return pooled === undefined ? { chunks, length } : { chunks, length, release: () => pooled.giveBack() }
   }
 
   /** Copies as much as the first chunk and the last part have room for. */

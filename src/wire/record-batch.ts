@@ -76,7 +76,9 @@ export function readBatchHeader(buffer: Buffer, at = 0): BatchHeader {
 
 /** Reads the header at the start of a rope; null when fewer than 61 bytes are there. */
 export function readBatchHeaderOfRope(rope: Rope): BatchHeader | null {
-  return rope.length < batchHeaderBytes ? null : readBatchHeader(peekRope(rope, 0, batchHeaderBytes))
+  if (rope.length < batchHeaderBytes) return null
+  const first = rope.chunks[0] as Buffer
+  return readBatchHeader(first.length >= batchHeaderBytes ? first : peekRope(rope, 0, batchHeaderBytes))
 }
 
 /** Gives a batch its place in the log: the two fields that its checksum leaves out. */

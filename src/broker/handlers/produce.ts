@@ -12,7 +12,7 @@ import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import { isFatal } from '../../engine/api/faults.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ProduceRequest, ProduceResponse } from '../../wire/messages/produce.ts'
@@ -78,7 +78,7 @@ export const produce = handler({
     if (request.acks === 0) return closeOnError(topics)
     const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
     const responses = topics.map(({ name, topicId, appended }) => answerTopic(name, topicId, appended, hints))
-    return { responses, ...hints?.nodes }
+    return { responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
   },
 
   topicsOf: ({ topicData }: ProduceRequest) =>
@@ -225,6 +225,7 @@ class Appends {
   #underway = 0
   #areTaken = true
   #hasEnded = false
+  #timer: Timer | null = null
 
   constructor(order: ProduceOrder | null) {
     this.#order = order
@@ -238,6 +239,7 @@ class Appends {
   /** The outcomes are final from here on. Returns a promise if the response must wait. */
   end(topics: readonly TopicAppends[]): Promise<void> | null {
     this.#hasEnded = true
+    this.#timer?.cancel()
     const order = this.#order
     if (order === null) return null
     for (const { appended } of topics) {
@@ -270,14 +272,10 @@ class Appends {
   }
 
   /** Resolves when all have their outcome, or when the time is over. */
-  async settled(clock: Clock, waitMs: number): Promise<void> {
-    if (this.#underway === 0) return
-    const timer = clock.setTimer(waitMs, () => this.#settled.resolve())
-    try {
-      await this.#settled.promise
-    } finally {
-      timer.cancel()
-    }
+  settled(clock: Clock, waitMs: number): Promise<void> | null {
+    if (this.#underway === 0) return null
+    this.#timer = clock.setTimer(waitMs, () => this.#settled.resolve())
+    return this.#settled.promise
   }
 
   #settle(): void {
@@ -288,7 +286,8 @@ class Appends {
 function answerTopic(name: string, topicId: TopicId, appended: readonly Appended[], hints: LeaderHints | null) {
   const partitionResponses = appended.map(one => {
     const { index, outcome } = one
-    return { ...answerPartition(one), ...hints?.of(outcome.error, name, topicId, index) }
+    const answer = answerPartition(one)
+    return outcome.error === 'NONE' ? answer : { ...answer, ...hints?.of(outcome.error, name, topicId, index) }
   })
   return { name, topicId, partitionResponses }
 }

@@ -127,8 +127,9 @@ export async function readInOrder(
         ahead = begin(next, left, first, patience, memory)
       }
       const told: ReadOutcome = read instanceof Promise ? await read : read
-      const outcome = to === null ? told : await committedOnly(partition, want.from, to, told)
-      found.push({ ...outcome, lastStableOffset: lastStableOffset ?? -1 })
+      const isAsRead = to === null || isAllCommitted(partition, want.from, to, told)
+      const outcome = isAsRead ? told : await committedOnly(partition, want.from, to, told)
+      found.push(foundOf(outcome, lastStableOffset ?? -1))
       if (outcome.records.length > 0) first = false
       left = Math.max(left - outcome.records.length, 0)
     }
@@ -161,8 +162,9 @@ function begin(
   const to = want.isCommitted ? lastStableOffset : null
   const { from, isUnseen } = want
   const bytesMax = Math.min(want.bytesMax, left, memory.roomBytes)
-  const request = { from, bytesMax, minOne, patience, isUnseen }
-  const read = charged(memory, bytesMax, () => partition.read(to === null ? request : { ...request, to }))
+  const request =
+    to === null ? { from, bytesMax, minOne, patience, isUnseen } : { from, bytesMax, minOne, patience, isUnseen, to }
+  const read = charged(memory, bytesMax, () => partition.read(request))
   // Whoever waits for it hears of it, and that may be later.
   if (read instanceof Promise) read.catch(() => undefined)
   return { partition, lastStableOffset, to, read }
@@ -206,6 +208,18 @@ function charged(
   }
 }
 
+function foundOf(outcome: ReadOutcome & Pick<Found, 'aborted'>, lastStableOffset: number): Found {
+  const { error, records, highWatermark, logStartOffset, release, aborted, isLate } = outcome
+  if (aborted !== undefined || isLate !== undefined) return { ...outcome, lastStableOffset }
+  // A spread costs many times as much.
+  return { error, records, highWatermark, lastStableOffset, logStartOffset, release }
+}
+
+function isAllCommitted(partition: PartitionStore, from: Offset, to: Offset, outcome: ReadOutcome): boolean {
+  if (outcome.records.length === 0) return true
+  return to >= outcome.highWatermark && !partition.mayHaveAborted(from) && outcome.isReplaced?.() !== true
+}
+
 /** What lies behind `to` comes along where it is read elsewhere. */
 async function committedOnly(
   partition: PartitionStore,
@@ -213,9 +227,6 @@ async function committedOnly(
   to: Offset,
   outcome: ReadOutcome,
 ): Promise<ReadOutcome & Pick<Found, 'aborted'>> {
-  if (outcome.records.length === 0) return outcome
-  const isAllStable = to >= outcome.highWatermark
-  if (isAllStable && !partition.mayHaveAborted(from) && outcome.isReplaced?.() !== true) return outcome
   const nothing = () => {
     outcome.release?.()
     const { error, highWatermark, logStartOffset } = outcome

@@ -3,6 +3,7 @@
  * partitions that changed, once, however often it is woken. Nothing is held while waiting: the fetch reads again at the end.
  */
 import type { Offset } from '../../base/ids.ts'
+import { onAbort } from '../../base/on-abort.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Found, isLedAsFound, readableEnd, type Wanted, wholeBatches } from './fetch-read.ts'
@@ -50,7 +51,7 @@ export class FetchWaits {
     const wait = new FetchWait(request.bytesMissing)
     const end = () => wait.end()
     const timer = this.#clock.setTimer(crowded ? Math.min(request.waitMs, unwatchedWaitMs) : request.waitMs, end)
-    signal.addEventListener('abort', end, { once: true })
+    const stopListening = onAbort(signal, end)
     const watching = crowded ? 0 : wanted.length
     this.#watched += watching
     try {
@@ -60,7 +61,7 @@ export class FetchWaits {
     } finally {
       this.#watched -= watching
       timer.cancel()
-      signal.removeEventListener('abort', end)
+      stopListening()
       wait.unwatch()
     }
   }

@@ -84,7 +84,16 @@ export class KafkaLogins implements Service {
     return isGone ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
-  async answer(frame: Rope, connection: ConnectionContext): Promise<SentAnswer | null> {
+  /** Not an async function, whose own promise would cost every request three more microtasks. */
+  answer(frame: Rope, connection: ConnectionContext): Promise<SentAnswer | null> {
+    try {
+      return Promise.resolve(this.#answer(frame, connection))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #answer(frame: Rope, connection: ConnectionContext): SentAnswer | Promise<SentAnswer | null> {
     if (this.isGuest(connection) && ++this.#visitOf(connection).rounds > roundsMax) {
       throw new ProtocolError('it sent too many requests without authenticating')
     }

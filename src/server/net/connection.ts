@@ -13,7 +13,7 @@ import type { Rope } from '../../base/rope.ts'
 import type { AnswerFrame } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { Clock } from '../../io/clock.ts'
-import { nextTick, setImmediate } from '../../platform/real-time.ts'
+import { setImmediate } from '../../platform/real-time.ts'
 import { type Address, kafkaHost, plainHost } from '../../platform/sockets/address.ts'
 import { isLong, sendLong } from '../../platform/sockets/large-writes.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
@@ -22,6 +22,7 @@ import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
 import type { AnswerSize, ConnectionLimits } from './connection-limits.ts'
 import { descriptorOf, FileAnswer } from './file-responses.ts'
+import { Outbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
 import { type AnswerBudget, answerBytesMin } from './response-budget.ts'
 import { Untaken } from './unsent-bytes.ts'
@@ -170,7 +171,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #isSending = false
   #fromFiles: FileAnswer | null = null
   #fromFilesSinceMs = 0
-  #corked = false
+  readonly #outbox: Outbox<SentAnswer>
   #resting = false
   /** The client used more than its quota, and is not read from for a while. */
   #isQuiet = false
@@ -197,7 +198,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.remote = addressOf(socket.remoteAddress, socket.remotePort)
     this.clientHost = kafkaHost(this.remote.host)
     this.#untaken = new Untaken(socket)
-    this.#frames = host.framing(this.#frameLimits())
+    this.#frames = host.framing(new LimitsByLogin(this, host.limits))
+    this.#outbox = new Outbox(socket, giveBack)
     this.#beganMs = clock.monotonicMs()
     this.#lastActivityMs = this.#beganMs
     this.#lastArrivalMs = this.#beganMs
@@ -287,21 +289,6 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   /** Whether its client has yet to say who it is. */
   get isGuest(): boolean {
     return this.#host.service.isGuest?.(this) ?? false
-  }
-
-  /** Asked with each frame: who logs in may send more from then on. */
-  #frameLimits(): FrameLimits {
-    const { frameBytesMin, frameBytesMax } = this.#host.limits
-    const isGuest = () => this.isGuest
-    return {
-      // What a login is made of may be shorter than any request.
-      get bytesMin() {
-        return isGuest() ? 0 : frameBytesMin
-      },
-      get bytesMax() {
-        return isGuest() ? Math.min(guestFrameBytesMax, frameBytesMax) : frameBytesMax
-      },
-    }
   }
 
   // In.
@@ -489,7 +476,6 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     }
   }
 
-  /** All that is written in one turn of the event loop goes out in one system call. */
   #write(answer: SentAnswer): void {
     this.#heldAnswerBytes -= answer.length
     this.#lastActivityMs = this.#host.clock.monotonicMs()
@@ -498,20 +484,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
       giveBack(answer, true)
       return
     }
-    if (answer.inFiles !== undefined || isLong(answer)) return void this.#sendInSteps(answer)
-    if (!this.#corked) {
-      this.#corked = true
-      this.#socket.cork()
-      nextTick(() => {
-        this.#corked = false
-        this.#socket.uncork()
-      })
-    }
-    const last = answer.chunks.length - 1
-    for (let i = 0; i < last; i++) this.#socket.write(answer.chunks[i] as Buffer)
-    // Called when the kernel has the bytes, and when it never will: in either case nobody looks at them any more.
-    const isAwaited = answer.release !== undefined || answer.settled !== undefined
-    this.#socket.write(answer.chunks[last] as Buffer, isAwaited ? error => giveBack(answer, !error) : undefined)
+    if (answer.inFiles === undefined && !isLong(answer)) this.#outbox.add(answer)
+    else void this.#sendInSteps(answer)
   }
 
   async #sendInSteps(answer: SentAnswer): Promise<void> {
@@ -519,6 +493,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
       this.#lastActivityMs = this.#host.clock.monotonicMs()
       this.#untaken.took(this.#lastActivityMs)
     }
+    this.#outbox.flush()
     this.#isSending = true
     if (answer.inFiles !== undefined) {
       this.#fromFilesSinceMs = this.#host.clock.monotonicMs()
@@ -638,7 +613,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #closeWhenAnswered(): void {
     // What is left waits for new records only, or for nobody: such waits end.
     if (this.#inFlight === this.#inFlightBySize.large) this.#abort?.abort()
-    if (this.#pending.length === this.#firstPending && !this.#isSending) this.#socket.destroySoon()
+    if (this.#pending.length > this.#firstPending || this.#isSending) return
+    this.#outbox.flush()
+    this.#socket.destroySoon()
   }
 
   #onClose(): void {
@@ -652,6 +629,27 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#parked = null
     this.#dropFrom(this.#firstPending)
     this.#host.closed(this, this.#misdeed)
+  }
+}
+
+/** Asked with each frame: a client may send more once it has authenticated. */
+class LimitsByLogin implements FrameLimits {
+  readonly #client: { readonly isGuest: boolean }
+  readonly #limits: ConnectionLimits
+
+  constructor(client: { readonly isGuest: boolean }, limits: ConnectionLimits) {
+    this.#client = client
+    this.#limits = limits
+  }
+
+  /** A SASL token may be shorter than any request. */
+  get bytesMin(): number {
+    return this.#client.isGuest ? 0 : this.#limits.frameBytesMin
+  }
+
+  get bytesMax(): number {
+    const { frameBytesMax } = this.#limits
+    return this.#client.isGuest ? Math.min(guestFrameBytesMax, frameBytesMax) : frameBytesMax
   }
 }
 

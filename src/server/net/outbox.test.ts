@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { Prng } from '../../base/prng.ts'
+import { type Rope, ropeFrom } from '../../base/rope.ts'
+import { nextTurn } from '../../platform/real-time.ts'
+import { Outbox } from './outbox.ts'
+
+async function connected(t: TestContext) {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const [socket] = (await once(server, 'connection')) as [Socket]
+  server.close()
+  for (const one of [client, socket]) t.after(() => void one.destroy())
+  for (const one of [client, socket]) one.on('error', () => undefined)
+  const done: [Rope, boolean][] = []
+  return { client, socket, done, outbox: new Outbox<Rope>(socket, (response, isSent) => done.push([response, isSent])) }
+}
+
+test('a client that reads late gets every byte in order, and no memory is reused before the kernel has it', async t => {
+  const { client, socket } = await connected(t)
+  const random = new Prng(1)
+  const source = random.bytes(100_000)
+  const expected: Buffer[] = []
+  let [added, sent] = [0, 0]
+  const outbox = new Outbox<Rope>(socket, (response, isSent) => {
+    if (isSent) sent++
+    for (const chunk of response.chunks) chunk.fill(0)
+  })
+  const addSome = async () => {
+    do {
+      const pieces = Array.from({ length: random.between(1, 4) }, () => source.subarray(random.between(70_000, 99_999)))
+      expected.push(...pieces)
+      outbox.add(ropeFrom(pieces.map(piece => Buffer.from(piece))))
+      added++
+    } while (random.chance(0.5))
+    await nextTurn()
+  }
+  while (socket.writableLength === 0) await addSome()
+  assert.ok(sent < added)
+  const received: Buffer[] = []
+  client.on('data', chunk => received.push(chunk))
+  for (let i = 0; i < 50; i++) await addSome()
+  socket.end()
+  await once(client, 'end')
+  assert.ok(Buffer.concat(received).equals(Buffer.concat(expected)))
+  assert.equal(sent, added)
+})
+
+test('responses for a socket that is destroyed meanwhile are given back unsent', async t => {
+  const { socket, outbox, done } = await connected(t)
+  const response = ropeFrom([Buffer.from('late')])
+  outbox.add(response)
+  socket.destroy()
+  await once(socket, 'close')
+  assert.deepEqual(done, [[response, false]])
+})
+
+test('a client that has reset its connection makes the socket close', async t => {
+  const { client, socket, outbox, done } = await connected(t)
+  socket.pause()
+  client.resetAndDestroy()
+  while (!socket.destroyed) {
+    outbox.add(ropeFrom([Buffer.from('anybody?')]))
+    await nextTurn()
+  }
+  assert.equal(done.at(-1)?.[1] ?? false, false)
+})

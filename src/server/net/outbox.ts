@@ -1,0 +1,99 @@
+/**
+ * Responses on their way into one socket. All that become ready in one callback of the event loop share one system call.
+ *
+ * A socket nearly always takes them at once. They are then written to its descriptor directly, because Node's stream costs as much again as
+ * the system call. Whatever the kernel does not take, and everything inside TLS, goes through the stream, which keeps the order and reports errors.
+ */
+import { writeSync, writevSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { nextTick } from '../../platform/real-time.ts'
+import { descriptorOf } from './file-responses.ts'
+
+export interface Outgoing {
+  readonly chunks: readonly Buffer[]
+  readonly length: number
+}
+
+/** More is written at once, so that a client that does not read is noticed before more requests begin. */
+const heldBytesMax = 64 * 1024
+
+let due: { flush(): void }[] = []
+
+function flushDue(): void {
+  const outboxes = due
+  due = []
+  for (const outbox of outboxes) outbox.flush()
+}
+
+export class Outbox<T extends Outgoing> {
+  readonly #socket: Socket
+  readonly #done: (response: T, isSent: boolean) => void
+  /** Read once: a handle keeps its descriptor until the socket is destroyed. Null where only the stream may write. */
+  readonly #descriptor: number | null
+  #held: T[] = []
+  #heldBytes = 0
+
+  /** `done` is called once for each response: when the kernel has its bytes, or never will. */
+  constructor(socket: Socket, done: (response: T, isSent: boolean) => void) {
+    this.#socket = socket
+    this.#done = done
+    const isPlain = !('encrypted' in socket) && process.platform === 'linux' && process.versions['bun'] === undefined
+    this.#descriptor = isPlain ? descriptorOf(socket) : null
+  }
+
+  add(response: T): void {
+    if (this.#held.push(response) === 1 && due.push(this) === 1) nextTick(flushDue)
+    this.#heldBytes += response.length
+    if (this.#heldBytes >= heldBytesMax) this.flush()
+  }
+
+  /** To be called before anybody else writes to the socket, or ends it. */
+  flush(): void {
+    const held = this.#held
+    if (held.length === 0) return
+    const bytes = this.#heldBytes
+    this.#held = []
+    this.#heldBytes = 0
+    const chunks = held.length === 1 ? (held[0] as T).chunks : held.flatMap(response => response.chunks)
+    const taken = this.#writeDirectly(chunks)
+    if (taken < bytes) this.#writeToStream(held, taken)
+    else for (const response of held) this.#done(response, true)
+  }
+
+  /** Returns how many bytes the kernel took. */
+  #writeDirectly(chunks: readonly Buffer[]): number {
+    const socket = this.#socket
+    if (this.#descriptor === null || !socket.writable || socket.writableLength > 0) return 0
+    try {
+      return chunks.length === 1
+        ? writeSync(this.#descriptor, chunks[0] as Buffer)
+        : writevSync(this.#descriptor, chunks)
+    } catch {
+      // The socket is full, or broken. The stream meets the same, and knows what to do.
+      return 0
+    }
+  }
+
+  #writeToStream(held: readonly T[], taken: number): void {
+    const socket = this.#socket
+    let skip = taken
+    const sent: T[] = []
+    socket.cork()
+    for (const response of held) {
+      if (skip >= response.length) {
+        skip -= response.length
+        sent.push(response)
+        continue
+      }
+      const last = response.chunks.length - 1
+      for (const [i, chunk] of response.chunks.entries()) {
+        const rest = skip === 0 ? chunk : chunk.subarray(skip)
+        skip = Math.max(skip - chunk.length, 0)
+        if (i === last) socket.write(rest, error => this.#done(response, !error))
+        else if (rest.length > 0) socket.write(rest)
+      }
+    }
+    socket.uncork()
+    for (const response of sent) this.#done(response, true)
+  }
+}
