@@ -165,7 +165,7 @@ export class Journal {
 
   /** It is busy, and commits at intervals. */
   get isPaced(): boolean {
-    return this.#pace?.isWaiting === true && this.#running !== null
+    return this.#pace?.isWaiting === true && this.#running !== null && !this.#stalled
   }
 
   /** Batches wait for a file: the bound is reached or the disk is full. */

@@ -80,6 +80,7 @@ export class Node implements NodeView {
     this.#ticker = new Ticker(ports.clock, settings, {
       tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
       pace: () => this.#pace,
+      isPaced: () => ports.store.isPaced === true,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
     const { electionTicks } = settings.raft

@@ -4,7 +4,7 @@ import type { Clock } from '../io/clock.ts'
 import { nodeSettings } from './settings.ts'
 import { type Pace, Ticker } from './ticker.ts'
 
-function begin(pace: () => Pace) {
+function begin(pace: () => Pace, isPaced = () => false) {
   const seen = { nowMs: 10_000, ticks: 0, raftTicks: 0 }
   const timers = new Set<{ readonly atMs: number; readonly task: () => void }>()
   const clock: Clock = {
@@ -22,7 +22,7 @@ function begin(pace: () => Pace) {
     seen.raftTicks += raftTicks
     ticker.hurry()
   }
-  const ticker = new Ticker(clock, nodeSettings, { tick, pace })
+  const ticker = new Ticker(clock, nodeSettings, { tick, pace, isPaced })
   ticker.start()
   const run = (forMs: number, stepMs = 1) => {
     Object.assign(seen, { ticks: 0, raftTicks: 0 })
@@ -39,6 +39,14 @@ function begin(pace: () => Pace) {
 test('Raft is told the same time by a node that rests as by a busy one, in far fewer ticks', () => {
   assert.deepEqual(begin(() => 'busy').run(1000), [200, 20])
   assert.deepEqual(begin(() => 'resting').run(1000), [10, 20])
+})
+
+test('a node whose journal commits at intervals ticks a fifth as often, and Raft is told the same time', () => {
+  const { run } = begin(
+    () => 'busy',
+    () => true,
+  )
+  assert.deepEqual(run(1000), [40, 20])
 })
 
 test('a rest ends within a tick when there is work, and Raft loses no time by that', () => {

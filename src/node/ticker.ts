@@ -19,6 +19,8 @@ export interface TickerPorts {
   tick(nowMs: number, raftTicks: number): void
   /** The slowest that will do now. */
   pace(): Pace
+  /** The journal commits at intervals: appends carry the commit offsets that a tick would send. Left out for no. */
+  isPaced?(): boolean
 }
 
 export class Ticker {
@@ -68,9 +70,14 @@ export class Ticker {
   #set(pace: Pace): void {
     if (this.#isStopped) return
     const { tickMs } = this.#settings
-    const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? tickMs : Math.max(this.#restMs(), tickMs)
+    const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? this.#busyMs() : Math.max(this.#restMs(), tickMs)
     this.#pace = pace
     this.#timer = this.#clock.setTimer(delayMs, () => this.#tick())
+  }
+
+  #busyMs(): number {
+    const { tickMs, raftTickMs } = this.#settings
+    return this.#ports.isPaced?.() === true ? Math.max(tickMs, raftTickMs / 2) : tickMs
   }
 
   #restMs(): number {
