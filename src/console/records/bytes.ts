@@ -1,0 +1,58 @@
+/** Keys and values between the API's JSON, bytes, hex and files. */
+import type { BytesPreview } from '../../io/record-scan.ts'
+import { ApiProblem, request } from '../core/api.ts'
+
+export function bytesOf(preview: BytesPreview): Uint8Array {
+  if ('text' in preview) return new TextEncoder().encode(preview.text)
+  return Uint8Array.from(atob(preview.base64), char => char.charCodeAt(0))
+}
+
+export const hexOf = (bytes: Uint8Array): string =>
+  Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join(' ')
+
+/** As `hexdump -C` prints it. */
+export function hexLines(bytes: Uint8Array): { readonly at: string; readonly hex: string; readonly text: string }[] {
+  return Array.from({ length: Math.ceil(bytes.length / 16) }, (_, line) => {
+    const some = bytes.subarray(line * 16, line * 16 + 16)
+    return {
+      at: (line * 16).toString(16).padStart(6, '0'),
+      hex: `${hexOf(some.subarray(0, 8))}  ${hexOf(some.subarray(8))}`.padEnd(48),
+      text: Array.from(some, byte => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '·')).join(''),
+    }
+  })
+}
+
+/** A browser moves blobs to its disk when they get large, so the page holds no more than this. */
+const heldBytesMax = 8 << 20
+
+/** A plain link would not carry the login. Only a complete response becomes a file. */
+export async function download(
+  path: string,
+  fileName: string,
+  { signal, onProgress }: { readonly signal?: AbortSignal; readonly onProgress?: (bytes: number) => void } = {},
+): Promise<number> {
+  const reader = ((await request(path, { signal })).body as ReadableStream<Uint8Array<ArrayBuffer>>).getReader()
+  const blobs: Blob[] = []
+  let held: Uint8Array<ArrayBuffer>[] = []
+  let [total, stored] = [0, 0]
+  try {
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      held.push(read.value)
+      total += read.value.length
+      onProgress?.(total)
+      if (total - stored < heldBytesMax) continue
+      blobs.push(new Blob(held))
+      ;[held, stored] = [[], total]
+    }
+  } catch (error) {
+    if (signal?.aborted) throw error
+    const hint = 'the node or a leader went away, or the search was too slow; nothing was saved'
+    throw new ApiProblem('FAILED', 'the download broke off', hint)
+  }
+  const link = document.createElement('a')
+  link.href = URL.createObjectURL(new Blob([...blobs, ...held], { type: 'application/octet-stream' }))
+  link.download = fileName
+  link.click()
+  setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
+  return total
+}

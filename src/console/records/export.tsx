@@ -1,0 +1,79 @@
+/** Downloads what the filter selects. */
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import type { ExportFormat } from '../../io/record-scan.ts'
+import { type ApiProblem, apiPath, problemOf } from '../core/api.ts'
+import { bytes, dateTime } from '../core/format.ts'
+import { Button } from '../ui/button.tsx'
+import { Dialog } from '../ui/dialog.tsx'
+import { Select } from '../ui/form.tsx'
+import { Facts } from '../ui/page.tsx'
+import { ProblemNotice } from '../ui/state.tsx'
+import { Text } from '../ui/text.tsx'
+import { toast } from '../ui/toast.tsx'
+import { download } from './bytes.ts'
+import { type Filter, orderOf } from './filter.ts'
+
+const formats = [
+  ['jsonl', 'JSON lines'],
+  ['csv', 'CSV with commas'],
+  ['csv-semicolon', 'CSV with semicolons'],
+] as const
+
+const forSpreadsheets =
+  'Text that looks like a formula, a number or a date gets an apostrophe in front, so that it stays text.'
+const help: Readonly<Record<ExportFormat, string>> = {
+  jsonl: 'Keeps every byte. You can produce this file to a topic again.',
+  csv: `For spreadsheets. ${forSpreadsheets}`,
+  'csv-semicolon': `For Excel where the decimal sign is a comma. ${forSpreadsheets}`,
+}
+
+export function ExportDialog({ filter, onClose }: { readonly filter: Filter; readonly onClose: () => void }) {
+  const { topic, selection, start, direction } = filter
+  const [format, setFormat] = useState<ExportFormat>('jsonl')
+  const [received, setReceived] = useState<number | null>(null)
+  const [problem, setProblem] = useState<ApiProblem | null>(null)
+  const closed = useMemo(() => new AbortController(), [])
+  useEffect(() => () => closed.abort(), [])
+  const save = async () => {
+    const path = apiPath(['topics', topic, 'export'], { ...selection, ...start, order: orderOf(direction), format })
+    const name = `${topic}.${format === 'jsonl' ? 'jsonl' : 'csv'}`
+    setProblem(null)
+    setReceived(0)
+    try {
+      const size = await download(path, name, { signal: closed.signal, onProgress: setReceived })
+      toast(`Exported ${bytes(size)} to ${name}`)
+      onClose()
+    } catch (error) {
+      setProblem(problemOf(error))
+      setReceived(null)
+    }
+  }
+  const { search, partitions, aborted } = selection
+  const { offset, timeMs } = start
+  const from = offset ? `offset ${offset}` : timeMs ? dateTime(Number(timeMs)) : null
+  return (
+    <Dialog title="Export records" onClose={onClose}>
+      <Facts
+        facts={[
+          [
+            'Records',
+            search ? <Text value={`All that match ${search}`} max={200} /> : 'All, not only those on the screen',
+          ],
+          ['Range', from === null ? 'The whole topic' : `${direction === 'older' ? 'Up to' : 'From'} ${from}`],
+          ['Partitions', <Text value={String(partitions || 'All')} max={200} />],
+          ['Aborted records', aborted ? 'Left out' : 'Included, and marked'],
+        ]}
+      />
+      <Select<ExportFormat> label="Format" options={formats} value={format} onChange={setFormat} help={help[format]} />
+      <ProblemNotice problem={problem} />
+      <div class="row">
+        {received !== null && <span class="muted numeric">{bytes(received)} received</span>}
+        <span class="push" />
+        <Button onClick={onClose}>Cancel</Button>
+        <Button kind="primary" icon="download" busy={received !== null} onClick={save}>
+          Download
+        </Button>
+      </div>
+    </Dialog>
+  )
+}

@@ -1,0 +1,51 @@
+/** What the records tab shows, as it stands in the URL and as the API is asked for it. */
+import type { PageRecord } from '../../broker/gateway/browse/types.ts'
+import { href, type Query } from '../core/router.ts'
+
+export type Direction = 'older' | 'newer'
+
+export interface Filter {
+  readonly topic: string
+  /** The search and the partitions, as parameters of the API. */
+  readonly selection: Query
+  /** The offset or time of the first page, as parameters of the API. */
+  readonly start: Query
+  /** In which the list reads downward. */
+  readonly direction: Direction
+  readonly isSearch: boolean
+  readonly isLive: boolean
+}
+
+export function filterIn(topic: string, query: URLSearchParams): Filter {
+  const search = query.get('q') ?? ''
+  const isLive = query.has('live')
+  const how = { match: query.has('pattern') && 'pattern', case: query.has('case') && 'match', in: query.get('in') }
+  return {
+    topic,
+    selection: {
+      partitions: query.get('partition')?.replace(/\s/g, ''),
+      aborted: query.get('aborted'),
+      ...(search !== '' && { search, ...how }),
+    },
+    start: isLive ? {} : { offset: query.get('offset'), timeMs: query.get('time') },
+    direction: query.get('order') === 'oldest' && !isLive ? 'newer' : 'older',
+    isSearch: search !== '',
+    isLive,
+  }
+}
+
+export const orderOf = (direction: Direction) => (direction === 'older' ? 'newest' : 'oldest')
+
+export type RecordPlace = Pick<PageRecord, 'partition' | 'offset'>
+
+export const idOf = ({ partition, offset }: RecordPlace): string => `${partition}:${offset}`
+
+export function placeIn(id: string | null): RecordPlace | null {
+  const found = /^(\d{1,9}):(\d{1,15})$/.exec(id ?? '')
+  return found && { partition: Number(found[1]), offset: Number(found[2]) }
+}
+
+/** Opens the record at the top of its partition's list, with its neighbours a click away. */
+export function recordHref(topic: string, place: RecordPlace): string {
+  return href(['topics', topic, 'records'], { partition: place.partition, offset: place.offset, record: idOf(place) })
+}

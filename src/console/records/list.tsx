@@ -1,0 +1,139 @@
+/** Records as rows. A row opens in place, or leads to the record in its topic. */
+import type { ComponentChildren } from 'preact'
+import type { PageRecord } from '../../broker/gateway/browse/types.ts'
+import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
+import { bytes, clockTime, dateTime, unknown } from '../core/format.ts'
+import { Badge } from '../ui/badge.tsx'
+import { Icon } from '../ui/icon.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+import { bytesOf, hexOf } from './bytes.ts'
+import { idOf } from './filter.ts'
+import { TransactionBadge } from './record.tsx'
+
+export interface RecordListProps {
+  readonly label: string
+  readonly records: readonly PageRecord[]
+  readonly onOpen: (record: PageRecord) => void
+  /** Null for a row that is closed. Left out where opening a record leaves the screen. */
+  readonly detail?: (record: PageRecord) => ComponentChildren
+  readonly openId?: string | null
+}
+
+export function RecordList({ label, records, onOpen, detail, openId }: RecordListProps) {
+  const opener = (record: PageRecord) => (
+    <button
+      type="button"
+      class="record-opener"
+      aria-label={`Partition ${record.partition}, offset ${record.offset}`}
+      aria-expanded={detail && openId === idOf(record)}
+      onClick={() => onOpen(record)}
+    >
+      <Icon name={openId === idOf(record) ? 'down' : 'right'} />
+      <Time ms={record.timestampMs} />
+    </button>
+  )
+  const columns: Column<PageRecord>[] = [
+    { id: 'time', label: 'Time', cell: opener },
+    { id: 'partition', label: 'Partition', numeric: true, wideOnly: true, cell: record => record.partition },
+    { id: 'offset', label: 'Offset', numeric: true, wideOnly: true, cell: record => record.offset },
+    { id: 'key', label: 'Key', wideOnly: true, cell: record => <KeyCell record={record} /> },
+    { id: 'value', label: 'Value', grow: true, cell: record => <ValueCell record={record} /> },
+    {
+      id: 'size',
+      label: 'Size',
+      numeric: true,
+      wideOnly: true,
+      cell: ({ value }) => <span class="muted">{bytes(value?.bytes)}</span>,
+    },
+  ]
+  return (
+    <div class="records">
+      <Table
+        {...{ label, columns }}
+        {...(detail && { detail })}
+        rows={records}
+        rowKey={idOf}
+        pageSize={Number.POSITIVE_INFINITY}
+        onRowClick={onOpen}
+        rowClass={({ transaction }) => (transaction === 'aborted' ? 'record-aborted' : undefined)}
+      />
+    </div>
+  )
+}
+
+function Time({ ms }: { readonly ms: number }) {
+  if (ms < 0) return <span class="muted">{unknown}</span>
+  const [day = '', time] = dateTime(ms, { millis: true }).split(' ')
+  if (time === undefined) return <span>{day}</span>
+  return (
+    <span>
+      <span class="muted wide-only">{day} </span>
+      {clockTime(ms)}
+      <span class="muted wide-only">{time.slice(-4)}</span>
+    </span>
+  )
+}
+
+function KeyCell({ record }: { readonly record: PageRecord }) {
+  return (
+    <div class="record-key">
+      <Preview content={record.key} match={matchIn(record, 'key')} />
+    </div>
+  )
+}
+
+function ValueCell({ record }: { readonly record: PageRecord }) {
+  const { key, value, transaction } = record
+  const inHeader = matchIn(record, 'headers')
+  return (
+    <>
+      {key !== null && (
+        <div class="record-narrow-key">
+          <Preview content={key} match={matchIn(record, 'key')} />
+        </div>
+      )}
+      <div class="record-value">
+        {transaction !== null && transaction !== 'committed' && <TransactionBadge state={transaction} />}
+        {inHeader && (
+          <>
+            <Badge tone="info">header</Badge>
+            <Excerpt match={inHeader} />
+          </>
+        )}
+        {value === null && <Badge>tombstone</Badge>}
+        {value !== null && !('text' in value) && <Badge>binary</Badge>}
+        {value !== null && <Preview content={value} match={matchIn(record, 'value')} />}
+      </div>
+    </>
+  )
+}
+
+const matchIn = ({ match }: PageRecord, field: SearchField) => (match?.field === field && match.text ? match : null)
+
+const rowCharsMax = 300
+
+/** Indentation would fill the row of a JSON value. */
+const oneLine = (text: string) => text.replace(/(?<=[{[,])\r?\n\s*|\r?\n\s*(?=[}\]])/g, ' ')
+
+function Preview({ content, match }: { readonly content: BytesPreview | null; readonly match: SearchMatch | null }) {
+  if (content === null) return <span class="muted">{unknown}</span>
+  if (content.bytes === 0) return <span class="muted">empty</span>
+  if (match !== null) return <Excerpt match={match} />
+  if ('text' in content) return <Text value={oneLine(content.text)} mono clip max={rowCharsMax} />
+  return <span class="text clip mono muted">{hexOf(bytesOf(content).subarray(0, rowCharsMax / 3))}</span>
+}
+
+function Excerpt({ match: { before, text, after } }: { readonly match: SearchMatch }) {
+  return (
+    <span class="record-excerpt mono">
+      <span>
+        <Text value={oneLine(before)} />
+      </span>
+      <mark>
+        <Text value={text} />
+      </mark>
+      <Text value={oneLine(after)} clip />
+    </span>
+  )
+}

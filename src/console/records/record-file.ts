@@ -1,0 +1,209 @@
+/**
+ * Turns a file into records to produce. The whole file is checked before any record is sent. However an editor saved the text (byte
+ * order mark, CR LF, UTF-16), the records are the same.
+ */
+import type { JsonBytes } from '../../wire/json-bytes.ts'
+
+/** `lines`: each is a value. `records`: JSON lines as an export has them. `whole`: the file is one value. */
+export type FileFormat = 'lines' | 'records' | 'whole'
+
+export interface FileRecord {
+  /** From 1. */
+  readonly line: number
+  readonly key: JsonBytes
+  readonly value: JsonBytes
+  readonly headers: readonly (readonly [string, JsonBytes])[]
+  readonly partition?: number
+  readonly timestampMs?: number
+}
+
+export interface RecordFile {
+  readonly format: FileFormat
+  readonly records: readonly FileRecord[]
+  /** What the user should know before producing, as sentences. */
+  readonly notes: readonly string[]
+  /** Why the file cannot be produced in this format; there are no records then. */
+  readonly problem: string | null
+}
+
+class FileProblem extends Error {}
+
+/** Without a format, the first line decides between lines and records. */
+export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): RecordFile {
+  let format = chosen ?? 'lines'
+  try {
+    if (format === 'whole') return { format, records: [wholeRecord(bytes)], notes: [], problem: null }
+    const lines = linesOf(textOf(bytes))
+    const [first] = lines.filled
+    if (first === undefined) throw new FileProblem('The file has no lines.')
+    if (/^"?topic"?[,;]"?partition"?[,;]"?offset"?[,;]/.test(first.text) && chosen !== 'lines') {
+      throw new FileProblem('This is a CSV export, which does not keep every byte. Export the records as JSON lines.')
+    }
+    if (chosen === null && /^\s*\{/.test(first.text) && isExported(first.text)) format = 'records'
+    return { format, problem: null, ...(format === 'lines' ? valuesOf(lines) : recordsOf(lines)) }
+  } catch (error) {
+    if (!(error instanceof FileProblem)) throw error
+    return { format, records: [], notes: [], problem: error.message }
+  }
+}
+
+function wholeRecord(bytes: Uint8Array): FileRecord {
+  let binary = ''
+  for (let at = 0; at < bytes.length; at += 8_192) binary += String.fromCharCode(...bytes.subarray(at, at + 8_192))
+  return { line: 1, key: null, value: { base64: btoa(binary) }, headers: [] }
+}
+
+const saveAsUtf8 = 'Save it as UTF-8, or produce the whole file as one value.'
+
+function textOf(bytes: Uint8Array): string {
+  const head = String.fromCharCode(...bytes.subarray(0, 4))
+  if (/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/.test(head)) throw new FileProblem(`The file is UTF-32. ${saveAsUtf8}`)
+  // Without a mark, UTF-16 shows by the zero in one half of its first characters.
+  const isLittle = /^(?:\xff\xfe|[^\0]\0[^\0]\0|[^\0]\0$)/.test(head)
+  const encoding = isLittle ? 'utf-16le' : /^(?:\xfe\xff|\0[^\0]\0[^\0]|\0[^\0]$)/.test(head) ? 'utf-16be' : 'utf-8'
+  let text: string
+  try {
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch {
+    if (encoding !== 'utf-8') throw new FileProblem(`The file begins as UTF-16, but is not valid UTF-16. ${saveAsUtf8}`)
+    const lossy = new TextDecoder().decode(bytes)
+    const line = lineAt(lossy, lossy.indexOf('\ufffd'))
+    throw new FileProblem(
+      `Line ${line} is not UTF-8: the file is binary, or has an encoding such as Windows-1252. ${saveAsUtf8}`,
+    )
+  }
+  if (text.includes('\0')) {
+    throw new FileProblem(
+      `Line ${lineAt(text, text.indexOf('\0'))} has a zero byte, so the file is not text. ${saveAsUtf8}`,
+    )
+  }
+  return text
+}
+
+const lineAt = (text: string, index: number) => text.slice(0, index).split(/\r\n|\n|\r/).length
+
+interface Lines {
+  readonly filled: readonly { readonly line: number; readonly text: string }[]
+  readonly blank: number
+}
+
+function linesOf(text: string): Lines {
+  // DOS ends a file with Ctrl-Z. A lone CR ends lines only in a file that has no LF.
+  const all = (text.endsWith('\x1a') ? text.slice(0, -1) : text).split(text.includes('\n') ? '\n' : '\r')
+  // Files that were joined have a byte order mark in the middle.
+  const lines = all.map((one, index) => ({ line: index + 1, text: one.replace(/^\ufeff+|\r{1,2}$/g, '') }))
+  const filled = lines.filter(one => one.text.trim() !== '')
+  return { filled, blank: (filled.at(-1)?.line ?? 0) - filled.length }
+}
+
+const counted = (count: number, one: string, many: string) =>
+  count === 0 ? [] : [count === 1 ? `1 ${one}` : `${count.toLocaleString('en-US')} ${many}`]
+
+function valuesOf({ filled, blank }: Lines) {
+  const padded = filled.filter(({ text }) => text.trim() !== text).length
+  return {
+    records: filled.map(({ line, text }) => ({ line, key: null, value: text, headers: [] })),
+    notes: [
+      ...counted(blank, 'blank line is left out.', 'blank lines are left out.'),
+      ...counted(
+        padded,
+        'line begins or ends with spaces, which are kept.',
+        'lines begin or end with spaces, which are kept.',
+      ),
+    ],
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+const isObject = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+
+const fieldNames = [
+  ...['key', 'keyBase64', 'value', 'valueBase64', 'headers', 'partition', 'timestampMs'],
+  ...['topic', 'offset', 'transaction', 'end', 'problem'],
+]
+
+/** By its text alone, so that an export with a broken first line gets a message and does not become values. */
+const isExported = (line: string) =>
+  ['topic', 'partition', 'offset'].every(name => line.includes(`"${name}"`)) &&
+  /"(?:value|valueBase64|problem)"/.test(line)
+
+function recordsOf({ filled }: Lines) {
+  const records: FileRecord[] = []
+  let [uncommitted, unreadable] = [0, 0]
+  for (const { line, text } of filled) {
+    const wrong = (what: string) => new FileProblem(`Line ${line} ${what}.`)
+    const fields = objectIn(text.trim(), wrong)
+    const { transaction = 'committed', problem, headers = [], partition, timestampMs } = fields
+    if (problem !== undefined) unreadable++
+    else if (transaction !== 'committed' && transaction !== null) uncommitted++
+    else {
+      if (!('value' in fields || 'valueBase64' in fields)) throw wrong('has no value; null is a tombstone')
+      records.push({
+        line,
+        key: contentIn(fields, 'key', wrong),
+        value: contentIn(fields, 'value', wrong),
+        headers: headersIn(headers ?? [], wrong),
+        ...(wholeNumberIn(partition, 'partition', wrong) && { partition: partition as number }),
+        ...(wholeNumberIn(timestampMs, 'timestampMs', wrong) && { timestampMs: timestampMs as number }),
+      })
+    }
+  }
+  const notes = [
+    ...counted(
+      uncommitted,
+      'record is left out: its transaction was not committed.',
+      'records are left out: their transactions were not committed.',
+    ),
+    ...counted(
+      unreadable,
+      'line is left out: it stands for an unreadable batch.',
+      'lines are left out: they stand for unreadable batches.',
+    ),
+  ]
+  return { records, notes }
+}
+
+type Wrong = (what: string) => FileProblem
+
+function objectIn(text: string, wrong: Wrong): Fields {
+  let fields: unknown
+  try {
+    fields = JSON.parse(text)
+  } catch (error) {
+    throw wrong(`is not JSON (${(error as Error).message}); each line must be one whole record`)
+  }
+  if (!isObject(fields)) throw wrong('is not a JSON object')
+  const unknown = Object.keys(fields).find(name => !fieldNames.includes(name))
+  if (unknown !== undefined) throw wrong(`has the field "${unknown.slice(0, 50)}", which a record does not have`)
+  return fields
+}
+
+function contentIn(fields: Fields, name: 'key' | 'value', wrong: Wrong): JsonBytes {
+  const { [name]: text = null, [`${name}Base64`]: base64 } = fields
+  if (base64 !== undefined) {
+    const isValid = typeof base64 === 'string' && base64.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(base64)
+    if (isValid && text === null) return { base64 }
+    throw wrong(isValid ? `has both ${name} and ${name}Base64` : `has a ${name}Base64 that is not base64`)
+  }
+  if (text !== null && typeof text !== 'string')
+    throw wrong(`has a ${name} that is not a string; write JSON inside a string`)
+  if (text?.isWellFormed() === false) throw wrong(`has half of a surrogate pair in its ${name}`)
+  return text
+}
+
+function headersIn(headers: unknown, wrong: Wrong): FileRecord['headers'] {
+  if (!Array.isArray(headers)) throw wrong('has headers that are not a list of {"key", "value"}')
+  return headers.map(header => {
+    if (!isObject(header) || typeof header['key'] !== 'string') throw wrong('has a header without a key')
+    return [header['key'], contentIn(header, 'value', wrong)] as const
+  })
+}
+
+/** False for none; an export has -1 for a record without a time. */
+function wholeNumberIn(value: unknown, name: string, wrong: Wrong): boolean {
+  if (value !== undefined && value !== null && !Number.isSafeInteger(value))
+    throw wrong(`has a ${name} that is not a whole number`)
+  return typeof value === 'number' && value >= 0
+}
