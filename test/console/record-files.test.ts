@@ -1,0 +1,93 @@
+/** The parts of the records screen that need no browser: files to produce, and JSON for the tree. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseJson } from '../../src/console/records/json.ts'
+import { readRecordFile } from '../../src/console/records/record-file.ts'
+
+const read = (content: string | Buffer) => readRecordFile(Buffer.from(content), null)
+const exported = (fields: object) => JSON.stringify({ topic: 't', partition: 1, offset: 7, timestampMs: 5, ...fields })
+
+test('however an editor saved a file, its records are the same', () => {
+  const lines = ['Grüße', '007', '{"a":1}']
+  const records = [
+    exported({ key: 'é', value: null }),
+    exported({ valueBase64: '/w==', headers: [{ key: 'h', value: '1' }] }),
+  ]
+  for (const all of [lines, records]) {
+    const [text, clean] = [all.join('\n'), read(all.join('\n'))]
+    const windows = `\ufeff${all.join('\r\n')}\r\n`
+    const saved = [
+      ...[
+        `${text}\n`,
+        `${text}\n\n  \n`,
+        `\ufeff${text}`,
+        all.join('\r'),
+        all.join('\n\ufeff'),
+        windows,
+        `${windows}\x1a`,
+      ],
+      ...[windows, text].flatMap(one => [Buffer.from(one, 'utf16le'), Buffer.from(one, 'utf16le').swap16()]),
+    ]
+    for (const content of saved) assert.deepEqual(read(content), clean)
+  }
+  assert.deepEqual(
+    read(lines.join('\n')).records.map(({ value }) => value),
+    lines,
+  )
+  assert.deepEqual(read(records.join('  \n')).records, [
+    { line: 1, key: 'é', value: null, headers: [], partition: 1, timestampMs: 5 },
+    { line: 2, key: null, value: { base64: '/w==' }, headers: [['h', '1']], partition: 1, timestampMs: 5 },
+  ])
+})
+
+test('a file that cannot be produced gives no record, and a message with the cause', () => {
+  const good = exported({ value: 'a' })
+  const cases: [string | Buffer, RegExp][] = [
+    ['', /no lines/],
+    [Buffer.from('a\nGrüße', 'latin1'), /^Line 2 is not UTF-8/],
+    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), /UTF-32/],
+    [Buffer.from([0xff, 0xfe, 0x61, 0, 0x61]), /not valid UTF-16/],
+    ['PK\x03\x04\x14\0', /^Line 1 has a zero byte/],
+    ['\ufefftopic,partition,offset,timestamp\r\n', /CSV export/],
+    [`${good}\n${good.slice(0, -5)}`, /^Line 2 is not JSON/],
+    [good.slice(0, -2), /^Line 1 is not JSON/],
+    [`${good}\n${exported({ value: { a: 1 } })}`, /^Line 2 has a value that is not a string/],
+    [`${good}\n${exported({ vaule: 'a' })}`, /^Line 2 has the field "vaule"/],
+    [exported({ valueBase64: '!' }), /not base64/],
+  ]
+  for (const [content, cause] of cases) {
+    assert.match(read(content).problem ?? '', cause)
+    assert.deepEqual(read(content).records, [])
+  }
+})
+
+test('records that were never committed are not produced again, and the user is told', () => {
+  const states = ['committed', 'aborted', 'open']
+  const { records, notes } = read(states.map(transaction => exported({ value: transaction, transaction })).join('\n'))
+  assert.deepEqual(
+    records.map(({ value }) => value),
+    ['committed'],
+  )
+  assert.deepEqual(notes, ['2 records are left out: their transactions were not committed.'])
+})
+
+test('the tree keeps digits, order and repeated names, and takes no nesting that would overflow the stack', () => {
+  assert.deepEqual(parseJson(' {"2":9007199254740993, "1":[1.10,"a\\"]"],"1":null}'), {
+    type: 'object',
+    members: [
+      { name: '2', node: { type: 'number', text: '9007199254740993' } },
+      {
+        name: '1',
+        node: {
+          type: 'array',
+          members: [
+            { name: null, node: { type: 'number', text: '1.10' } },
+            { name: null, node: { type: 'string', text: 'a"]' } },
+          ],
+        },
+      },
+      { name: '1', node: { type: 'literal', text: 'null' } },
+    ],
+  })
+  for (const text of ['{"a":}', '17', `${'['.repeat(50_000)}${']'.repeat(50_000)}`]) assert.equal(parseJson(text), null)
+})

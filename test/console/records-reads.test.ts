@@ -1,0 +1,78 @@
+/** How many bytes of the disk a first page and a seek by time read: few, and no more in a larger topic. `bench/console.ts` has the full size. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ropeOf } from '../../src/base/rope.ts'
+import { readPage } from '../../src/broker/gateway/browse/pages.ts'
+import type { Selection } from '../../src/broker/gateway/browse/selection.ts'
+import { machineClock, startNode } from '../../src/broker/testing/engine-broker.ts'
+import { inlineCompute } from '../../src/broker/testing/inline-compute.ts'
+import type { PartitionStore } from '../../src/engine/api/storage.ts'
+import type { Compute } from '../../src/io/compute.ts'
+import { scanRecords } from '../../src/platform/compute/record-scan.ts'
+import { MemoryDisk } from '../../src/sim/fakes/disk.ts'
+import { buildBatch, sealBatch } from '../../src/wire/build-batch.ts'
+import { readBatchHeader, writeInt64 } from '../../src/wire/record-batch.ts'
+
+const compute: Compute = { ...inlineCompute, scanRecords: async job => scanRecords(job) }
+const partitions = 4
+const batchRecords = 150
+
+/** All records lie within a few seconds, as after a bulk load. After the restart none is in memory. */
+async function bytesRead(batches: number): Promise<{ firstPage: number; seek: number }> {
+  const disk = new MemoryDisk()
+  const beganMs = Date.now() - 10_000
+  {
+    await using node = await startNode(disk, { compute })
+    const made = await node.broker
+      .door('User:a')
+      .createTopic('t', { partitions, configs: { 'segment.bytes': `${8 << 20}` } })
+    assert.ok(made.error === 'NONE')
+    const stores: readonly PartitionStore[] = made.topic.partitions
+    const model = buildBatch(Array.from({ length: batchRecords }, () => ({ value: 'x'.repeat(100) })))
+    for (let i = 0; i < batches; i++) {
+      const bytes = Buffer.from(model)
+      for (const at of [27, 35]) writeInt64(bytes, beganMs + i, at)
+      sealBatch(bytes)
+      const done = await stores[i % partitions]!.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+      assert.equal(done.error, 'NONE')
+    }
+    // A start would replay the journal's newest records into the cache; these take their place.
+    await node.broker.door('User:a').createTopic('other')
+    for (let i = 0; i < 40; i++)
+      await node.broker.door('User:a').produce('other', 0, [{ value: Buffer.alloc(900_000) }])
+  }
+  let read = 0
+  const fault = ({ kind, bytes }: { kind: string; bytes: number }) => {
+    if (kind === 'read') read += bytes
+    return null
+  }
+  await using node = await startNode(disk.kill({ fault }), { compute })
+  const measure = async (from: Selection['from'], expectedMs: number) => {
+    const selection = {
+      topic: 't',
+      partitions: null,
+      isNewestFirst: true,
+      from,
+      filter: { search: null, hidesAborted: false },
+    }
+    const request = { gateway: node.broker.door('User:a'), clock: machineClock, signal: new AbortController().signal }
+    read = 0
+    const done = await readPage({ ...request, selection, limit: 50 })
+    assert.ok(done.error === 'NONE')
+    assert.deepEqual([done.page.records.length, done.page.records[0]?.timestampMs], [50, expectedMs])
+    assert.ok(read > 0, 'the records come from the disk')
+    return read
+  }
+  const timeMs = beganMs + Math.floor(batches * 0.4)
+  return { firstPage: await measure(null, beganMs + batches - 1), seek: await measure({ timeMs }, timeMs) }
+}
+
+test('a first page and a seek by time read under 1 MB, in 60,000 records as in 600,000', async t => {
+  const [small, large] = [await bytesRead(400), await bytesRead(4_000)]
+  t.diagnostic(JSON.stringify({ small, large }))
+  for (const what of ['firstPage', 'seek'] as const) {
+    assert.ok(large[what] < 1e6, `${what} read ${large[what]} bytes`)
+    // The disk is read in windows of 64 KiB, and where they fall differs.
+    assert.ok(large[what] < small[what] + 2 * 65_536, `${what} read ${small[what]} bytes, then ${large[what]}`)
+  }
+})
