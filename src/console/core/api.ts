@@ -52,7 +52,9 @@ export function apiPath(segments: readonly (string | number)[], query: Query = {
 export const apiUrl = (path: string): string => `api/v1/${path}`
 
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
-  return jsonOf<T>(await request(path, { signal }), signal)
+  // A node may hang in the middle of a response, which would end the polling.
+  const limited = AbortSignal.any([AbortSignal.timeout(60_000), ...(signal ? [signal] : [])])
+  return jsonOf<T>(await request(path, { signal: limited }), signal)
 }
 
 /** Sends JSON, with POST unless the options name another method. */

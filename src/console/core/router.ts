@@ -25,8 +25,12 @@ export function href(segments: readonly (string | number)[], query: Query = {}):
 }
 
 export function navigate(target: string, { replace = false } = {}): void {
-  history[replace ? 'replaceState' : 'pushState'](null, '', target)
-  place.set(parse(location.hash))
+  try {
+    history[replace ? 'replaceState' : 'pushState'](null, '', target)
+  } catch {
+    // Safari limits how often the URL may change, and a held key exceeds that. The next change updates it.
+  }
+  place.set(parse(target))
 }
 
 /** Changes some parameters and keeps the others. Only with `push` does the Back button undo it. */

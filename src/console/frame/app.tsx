@@ -105,7 +105,7 @@ function ConnectionBanner() {
   return (
     <div class="banner">
       <Notice tone="bad" title={`This node has not responded since ${clockTime(sinceMs)}.`} action={retry}>
-        What you see may be out of date. Any other node of the cluster serves the same console.
+        What you see may be out of date. In a cluster, you can open the console of another node.
       </Notice>
     </div>
   )

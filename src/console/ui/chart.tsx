@@ -26,11 +26,6 @@ export interface ChartProps {
   readonly shaded?: readonly { readonly fromMs: number; readonly toMs: number }[]
 }
 
-/** Steps of an axis that are round in KiB, MiB and so on. */
-const byteSteps = [0, 1, 2, 3, 4].flatMap(power =>
-  [1, 2, 5, 10, 20, 50, 100, 200, 512].map(step => step * 1024 ** power),
-)
-
 const colorOf = ({ color }: Series, index: number) => color ?? `var(--series-${(index % 3) + 1})`
 
 export function Chart({ label, timesMs, series, format = compact, height = 160, shaded = [] }: ChartProps) {
@@ -102,7 +97,7 @@ function optionsOf(
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
-    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    scales: { y: { range: (_plot, _min, max) => [0, ticksUpTo(max, isOfBytes).at(-1)!] } },
     axes: [
       {
         ...axis,
@@ -114,8 +109,7 @@ function optionsOf(
       },
       {
         ...axis,
-        space: 36,
-        ...(isOfBytes && { incrs: byteSteps }),
+        splits: (_plot, _axis, _min, max) => ticksUpTo(max, isOfBytes),
         size: (_plot, labels) => 9 + 6 * Math.max(2, ...(labels ?? []).map(label => label.length)),
         grid: { stroke: () => line, width: 1 },
         values: (_plot, values) => values.map(format),
@@ -140,6 +134,16 @@ function shade(plot: uPlot, times: NonNullable<ChartProps['shaded']>): void {
   for (const { fromMs, toMs } of times) ctx.rect(xOf(fromMs), bbox.top, xOf(toMs) - xOf(fromMs), bbox.height)
   ctx.fill()
   ctx.restore()
+}
+
+/** At most five round values from zero, the last of which is at least `max`. Bytes are round in KiB, MiB and so on. */
+function ticksUpTo(max: number, isOfBytes: boolean): number[] {
+  const top = max > 0 ? max : 1
+  const unit = isOfBytes ? 1024 ** Math.max(Math.floor(Math.log2(top) / 10), 0) : 1
+  const power = unit * 10 ** Math.floor(Math.log10(top / unit))
+  const isFit = (step: number) => step * 4 >= top && (step >= 1 || (top < 1 && !isOfBytes))
+  const step = [0.5, 1, 2].map(factor => factor * power).find(isFit) ?? 5 * power
+  return Array.from({ length: Math.ceil(top / step - 1e-9) + 1 }, (_, index) => index * step)
 }
 
 function fading({ ctx, bbox }: uPlot, rgb: string): CanvasGradient {

@@ -67,8 +67,10 @@ export interface ConfirmDialogProps extends Omit<FormDialogProps, 'danger'> {
 /** Asks before something is destroyed. The children say what will be lost. */
 export function ConfirmDialog({ typed, disabled = false, children, ...props }: ConfirmDialogProps) {
   const [text, setText] = useState('')
+  // A name with control characters can be copied as it is shown.
+  const isConfirmed = typed === undefined || [typed, visible(typed)].some(name => name.trim() === text.trim())
   return (
-    <FormDialog {...props} danger disabled={disabled || (typed !== undefined && text.trim() !== typed.trim())}>
+    <FormDialog {...props} danger disabled={disabled || !isConfirmed}>
       {children}
       {typed !== undefined && (
         <Input label={`Type ${visible(typed)} to confirm`} value={text} onChange={setText} mono autofocus />
