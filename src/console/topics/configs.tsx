@@ -2,7 +2,7 @@
  * A topic's configs, with source and help. Edits are collected, and applied after their difference was shown. Each remembers the value
  * that it was made from: if another user changes that meanwhile, the node refuses the edit until this user has seen the new value.
  */
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ConfigChange, ShownConfig, TopicConfigs } from '../../broker/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { bytes, duration, plural } from '../core/format.ts'
@@ -151,10 +151,14 @@ function Editor(props: { config: ShownConfig; edit: ConfigChange; onChange: (to:
   const { config, edit, onChange } = props
   const { name, type, oneOf, inherited } = config
   const value = edit.to ?? inherited ?? ''
+  const box = useRef<HTMLDivElement>(null)
+  useLayoutEffect(() => {
+    if (edit.to === edit.from) box.current?.querySelector<HTMLElement>('.input')?.focus()
+  }, [])
   const choices = type === 'boolean' ? ['true', 'false'] : type === 'list' ? null : oneOf
   const field = { label: name, hideLabel: true, value, onChange, help: inWords(name, value) }
   return (
-    <div class="config-editor">
+    <div class="config-editor" ref={box}>
       {choices === null ? (
         <Input {...field} mono {...(oneOf && { suggestions: [...oneOf, oneOf.join(',')] })} />
       ) : (
@@ -205,7 +209,7 @@ function Value({ name, value }: { readonly name: string; readonly value: string 
   const words = inWords(name, value)
   return (
     <span>
-      <Text value={value} mono max={200} /> {words && <span class="muted small nowrap">{words}</span>}
+      <Text value={value} mono max={200} /> {words && <span class="muted small nowrap">({words})</span>}
     </span>
   )
 }

@@ -1,7 +1,7 @@
 /** The lists of groups and of queues, and a topic's groups. */
 import type { ComponentChildren } from 'preact'
 import type { GroupLag, GroupSummaries } from '../../broker/gateway/admin/types.ts'
-import { plural, unknown } from '../core/format.ts'
+import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { Badge, type Tone } from '../ui/badge.tsx'
 import { Card, Page } from '../ui/page.tsx'
@@ -9,7 +9,7 @@ import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 import { jobColumns } from './jobs.tsx'
-import { Figure, LagRecords, LagTime } from './lag.tsx'
+import { Figure, LagRecords, LagTime, None } from './lag.tsx'
 import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 import { GroupsMissing } from './topic-list.tsx'
 
@@ -135,8 +135,8 @@ export function State({ state }: { readonly state: string }) {
   )
 }
 
-function Topics({ of: { topics, topicCount } }: { readonly of: Row }) {
-  if (topicCount === 0) return <span class="muted">{unknown}</span>
+function Topics({ of: { topics, topicCount, members } }: { readonly of: Row }) {
+  if (topicCount === 0) return members === null ? <Figure value={null} /> : <None />
   const shown = topics.slice(0, 2)
   return (
     <div class="chips">

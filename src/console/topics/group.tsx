@@ -3,7 +3,7 @@ import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { GroupDetails, Member, Position, TopicPositions } from '../../broker/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
-import { count, plural, unknown } from '../core/format.ts'
+import { count, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, type Params, usePlace } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'
@@ -15,7 +15,7 @@ import { Text } from '../ui/text.tsx'
 import { DeleteGroupDialog, type GroupDialogProps, ResetDialog } from './group-changes.tsx'
 import { State } from './group-list.tsx'
 import { DeadTab, JobFigures, jobColumns } from './jobs.tsx'
-import { behind, Figure, LagRecords, LagTime, LogBar, lagTone, longestOf } from './lag.tsx'
+import { behind, Figure, LagRecords, LagTime, LogBar, lagTone, longestOf, None } from './lag.tsx'
 import { Pages, usePage } from './listing.tsx'
 
 interface Shown {
@@ -233,7 +233,7 @@ function Offset({ topic, of: { partition, offset, start, end } }: { readonly top
 }
 
 function Owner({ member }: { readonly member: Member | undefined }) {
-  return member === undefined ? <span class="muted">{unknown}</span> : <Text value={nameOf(member)} max={24} />
+  return member === undefined ? <None /> : <Text value={nameOf(member)} max={24} />
 }
 
 const nameOf = ({ instanceId, clientId, id }: Member) => instanceId || clientId || id

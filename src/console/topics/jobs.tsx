@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { DeadJob, DeadJobs, Excerpt, GroupDetails, JobCounts } from '../../broker/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
-import { bytes, count, dateTime, plural, unknown } from '../core/format.ts'
+import { bytes, count, dateTime, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, setQuery, useParam } from '../core/router.ts'
 import { Button } from '../ui/button.tsx'
@@ -12,15 +12,15 @@ import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
-import { behind, Figure, lagTone } from './lag.tsx'
+import { behind, Figure, lagTone, None } from './lag.tsx'
 import { everyMs } from './listing.tsx'
 
 const states = [
-  { id: 'ready', label: 'Ready', note: 'Wait for a worker' },
-  { id: 'locked', label: 'Locked', note: 'At a worker' },
+  { id: 'ready', label: 'Ready', note: 'Waiting for a worker' },
+  { id: 'locked', label: 'Locked', note: 'Held by a worker' },
   { id: 'delayed', label: 'Delayed', note: 'Not due yet' },
   { id: 'blocked', label: 'Blocked', note: 'Behind their key' },
-  { id: 'dead', label: 'Dead', note: 'Failed for good' },
+  { id: 'dead', label: 'Dead', note: 'No attempts left' },
 ] as const
 
 export const jobColumns: readonly Column<{ readonly jobs: JobCounts | null }>[] = states.map(({ id, label }) => ({
@@ -157,7 +157,7 @@ const causeOf = (reason: string) =>
   /rejected by client/.test(reason) ? 'rejected' : /delivery count exceeded/.test(reason) ? 'out of attempts' : reason
 
 function Bytes({ of, whole = false, max = 1_024 }: { of: Excerpt | null; whole?: boolean; max?: number }) {
-  if (of === null) return <span class="muted">{unknown}</span>
+  if (of === null) return <None />
   const text = of.encoding === 'hex' ? `0x${of.text}` : of.text
   if (!whole) return <Text value={text} mono clip max={max} />
   return (

@@ -23,6 +23,9 @@ export function Figure(props: {
   return <span class={value === 0 ? 'muted' : tone && `toned tone-${tone}`}>{as(value)}</span>
 }
 
+/** A dash would say that it is not known. */
+export const None = () => <span class="muted">none</span>
+
 export const LagRecords = ({ of }: { readonly of: Lag }) => <Figure value={of.lag} tone={lagTone(of)} />
 export const LagTime = ({ of }: { readonly of: Lag }) => (
   <Figure value={of.lagSeconds} as={() => behind(of)} tone={lagTone(of)} />
@@ -49,7 +52,7 @@ export function LogBar({ start, end, offset, longest, before = 'read', former = 
   const label = offset === null ? `${range}.` : `${range}; ${place} ${count(offset)}.`
   return (
     <span
-      class={classes('log-bar', offset !== null && before)}
+      class={classes('log-bar', offset !== null && before, offset !== null && offset < end && 'has-rest')}
       style={{ width: `${(records / Math.max(longest, 1)) * 100}%` }}
       role="img"
       aria-label={label}

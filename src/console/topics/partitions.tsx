@@ -17,11 +17,11 @@ export function PartitionsTab({ topic }: { readonly topic: string }) {
   })
   return (
     <Loaded from={loading}>
-      {({ partitions, total }) => (
+      {({ partitions, total, replicationFactor }) => (
         <Card flush>
           <Table
             label="Partitions"
-            columns={columnsFor(longestOf(partitions))}
+            columns={columnsFor(longestOf(partitions), replicationFactor)}
             rows={partitions}
             rowKey={row => row.partition}
           />
@@ -32,14 +32,14 @@ export function PartitionsTab({ topic }: { readonly topic: string }) {
   )
 }
 
-const columnsFor = (longest: number): Column<PartitionSummary>[] => [
+const columnsFor = (longest: number, factor: number | null): Column<PartitionSummary>[] => [
   { id: 'partition', label: 'Partition', cell: ({ partition }) => partition },
   {
     id: 'leader',
     label: 'Leader',
     cell: ({ leader }) => (leader === null ? <Badge tone="bad">none</Badge> : <NodeChip id={leader} />),
   },
-  { id: 'replicas', label: 'Replicas', cell: row => <Replicas of={row} /> },
+  { id: 'replicas', label: 'Replicas', cell: row => <Replicas of={row} factor={factor} /> },
   {
     id: 'log',
     label: 'Records',
@@ -52,14 +52,18 @@ const columnsFor = (longest: number): Column<PartitionSummary>[] => [
   { id: 'bytes', label: 'Size', numeric: true, cell: row => <Figure value={row.bytes} as={bytes} /> },
 ]
 
-function Replicas({ of: { replicas, inSyncReplicas } }: { readonly of: PartitionSummary }) {
-  const behind = replicas.filter(id => !inSyncReplicas.includes(id))
+function Replicas({ of: { replicas, inSyncReplicas }, factor }: { of: PartitionSummary; factor: number | null }) {
+  if (factor === null) return <span class="muted nowrap">object store</span>
   return (
     <span class="nowrap">
       {replicas.map(id => (
-        <NodeChip key={id} id={id} hollow={behind.includes(id)} />
+        <NodeChip key={id} id={id} hollow={!inSyncReplicas.includes(id)} />
       ))}{' '}
-      {behind.length > 0 && <Badge tone="warning">node {behind.join(', ')} not in sync</Badge>}
+      {inSyncReplicas.length < factor && (
+        <Badge tone="warning">
+          {inSyncReplicas.length} of {factor} in sync
+        </Badge>
+      )}
     </span>
   )
 }

@@ -1,23 +1,17 @@
 /** The fields that choose a place in each partition's log, for a trim and for a reset. */
 import { useState } from 'preact/hooks'
 import type { Target } from '../../broker/gateway/admin/types.ts'
-import { dateTime } from '../core/format.ts'
+
 import type { Query } from '../core/router.ts'
 import { Input, Segmented } from '../ui/form.tsx'
 
 type Kind = Target['to']
 
-const hourMs = 3_600_000
-
 /** `query` is null while the input is incomplete. */
 export function useTarget(label: string, options: readonly (readonly [Kind, string])[], takesPartitions: boolean) {
   const [to, setTo] = useState(options[0]?.[0] as Kind)
-  const [time, setTime] = useState(
-    () =>
-      `${dateTime(Date.now() - hourMs)
-        .slice(0, -3)
-        .replace(' ', 'T')}`,
-  )
+  // No time is suggested: a hasty Enter must not delete records.
+  const [time, setTime] = useState('')
   const [offset, setOffset] = useState('')
   const [shift, setShift] = useState('')
   const [listed, setListed] = useState('')

@@ -1,7 +1,7 @@
 /** The list of topics, with size, rates, last write, groups and lag in each row. */
 import { useState } from 'preact/hooks'
 import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
-import { byteRate, bytes, compact, plural, rate, unknown } from '../core/format.ts'
+import { byteRate, bytes, compact, plural, rate } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -11,8 +11,10 @@ import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { CreateTopicDialog } from './create-topic.tsx'
-import { Figure, LagRecords } from './lag.tsx'
+import { Figure, LagRecords, None } from './lag.tsx'
 import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
+
+export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
 
 const figure = { numeric: true, sortBy: sortedByNode }
 
@@ -47,9 +49,15 @@ const columns: readonly Column<TopicSummary>[] = [
     wideOnly: true,
     cell: topic => <Figure value={topic.bytesOutPerSecond} as={byteRate} />,
   },
-  { id: 'lastWriteMs', label: 'Last write', ...figure, wideOnly: true, cell: topic => <Ago ms={topic.lastWriteMs} /> },
+  {
+    id: 'lastWriteMs',
+    label: 'Last write',
+    ...figure,
+    wideOnly: true,
+    cell: topic => (isUnwritten(topic) ? <None /> : <Ago ms={topic.lastWriteMs} />),
+  },
   { id: 'groups', label: 'Groups', wideOnly: true, cell: topic => <Readers topic={topic} /> },
-  { id: 'lag', label: 'Lag', ...figure, cell: topic => <LagRecords of={topic} /> },
+  { id: 'lag', label: 'Lag', ...figure, cell: topic => topic.groupCount > 0 && <LagRecords of={topic} /> },
 ]
 
 export function TopicList() {
@@ -140,7 +148,7 @@ function Name({ topic }: { readonly topic: TopicSummary }) {
 /** The group with the most lag, and how many others there are. */
 function Readers({ topic: { name, groups, groupCount } }: { readonly topic: TopicSummary }) {
   const [first] = groups
-  if (first === undefined) return <span class="muted">{unknown}</span>
+  if (first === undefined) return <None />
   return (
     <div class="chips">
       <a class="chip" href={href(['groups', first.id])}>

@@ -7,20 +7,22 @@ import { ago, byteRate, bytes, count, dateTime, plural, rate } from '../core/for
 import { useApi } from '../core/load.ts'
 import { href, type Params } from '../core/router.ts'
 import { type TopicTab, topicTabs } from '../core/subjects.ts'
+import { TrafficCharts } from '../overview/charts.tsx'
 import { Button } from '../ui/button.tsx'
 import { Card, Page, Stat, Stats, Tabs } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import { ConfigsTab } from './configs.tsx'
 import { GroupsTab } from './group-list.tsx'
-import { behind, lagTone } from './lag.tsx'
+import { behind, lagTone, None } from './lag.tsx'
 import { everyMs } from './listing.tsx'
 import { PartitionsTab } from './partitions.tsx'
 import { AddPartitionsDialog, DeleteTopicDialog, type TopicDialogProps, TrimDialog } from './topic-changes.tsx'
-import { TopicBadges } from './topic-list.tsx'
+import { isUnwritten, TopicBadges } from './topic-list.tsx'
 
 const parent = { label: 'Topics', href: href(['topics']) }
 
 const ownTabs: readonly TopicTab[] = [
+  { id: 'traffic', label: 'Traffic', order: 90, component: TrafficCharts },
   { id: 'partitions', label: 'Partitions', order: 100, component: PartitionsTab },
   { id: 'groups', label: 'Groups', order: 110, component: GroupsTab },
   { id: 'configs', label: 'Configs', order: 120, component: ConfigsTab },
@@ -76,10 +78,14 @@ function Figures({ topic }: { readonly topic: TopicDetails }) {
         <Stat label="Size" value={bytes(topic.bytes)} note={replicas} />
         <Stat label="In" value={rate(topic.recordsInPerSecond)} note={byteRate(topic.bytesInPerSecond)} />
         <Stat label="Out" value={byteRate(topic.bytesOutPerSecond)} note={readers} />
-        <Stat label="Last write" value={ago(lastWriteMs)} note={lastWriteMs !== null && dateTime(lastWriteMs)} />
+        <Stat
+          label="Last write"
+          value={isUnwritten(topic) ? <None /> : ago(lastWriteMs)}
+          note={lastWriteMs !== null && dateTime(lastWriteMs)}
+        />
         <Stat
           label="Lag"
-          value={count(topic.lag)}
+          value={groupCount === 0 && groupsComplete ? <None /> : count(topic.lag)}
           tone={lagTone(topic)}
           note={!!topic.lag && topic.lagSeconds !== null && `${behind(topic)} behind`}
         />

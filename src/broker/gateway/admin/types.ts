@@ -85,6 +85,8 @@ export interface PartitionSummary {
 
 export interface PartitionSummaries {
   readonly partitions: readonly PartitionSummary[]
+  /** Null for a diskless topic. */
+  readonly replicationFactor: number | null
   readonly total: number
 }
 

@@ -85,6 +85,7 @@ const partitionSummaries: Schema<T.PartitionSummaries> = object({
       bytes: count(),
     }),
   ),
+  replicationFactor: count('Null for a diskless topic.'),
   total,
 })
 

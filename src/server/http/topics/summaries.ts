@@ -78,10 +78,14 @@ export async function describeTopic(seen: Seen, name: string): Promise<TopicDeta
 
 export async function listPartitions(seen: Seen, name: string, query: Query): Promise<PartitionSummaries> {
   const window = windowIn(queryIn(query, ['skip', 'limit']))
-  const { partitions } = await topicOf(seen, name)
+  const { partitions, settings, replicationFactor } = await topicOf(seen, name)
   const page = within(partitions, window)
   const extents = await extentsOf(lagPartsOf(seen), page)
-  return { partitions: page.map(partition => summaryOf(partition, extents)), total: partitions.length }
+  return {
+    partitions: page.map(partition => summaryOf(partition, extents)),
+    replicationFactor: settings.flush === 'store' ? null : replicationFactor,
+    total: partitions.length,
+  }
 }
 
 export async function listGroups(seen: Seen, given: Query): Promise<GroupSummaries> {
