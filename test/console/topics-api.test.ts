@@ -50,6 +50,8 @@ test('the list of topics is filtered, sorted and paged, and has sizes, groups an
     groups: [{ id: 'audit' }, { id: 'billing', lag: 6 }],
   })
   assert.ok((orders.bytes ?? 0) > 0 && orders.lastWriteMs !== null && (orders.lagSeconds ?? 0) >= 600)
+  const fetched = broker.engine.topicByName('orders')?.partitions.map(({ traffic }) => traffic.bytesOut)
+  assert.deepEqual(fetched, [0, 0], 'looking up the age of a record does not count as fetching it')
   const { groups } = await get<T.GroupSummaries>('summaries/groups?topic=orders&sort=lag')
   assert.deepEqual(
     groups.map(({ id }) => id),

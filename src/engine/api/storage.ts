@@ -511,6 +511,8 @@ export interface ReadRequest {
   readonly minOne: boolean
   /** The records are handed on, and nobody looks at them: they may be `RecordsInFile`. */
   readonly isUnseen?: boolean
+  /** The broker only wants the batch's header, so the read is no traffic. */
+  readonly isLookup?: boolean
   /** Another node wants what this one has itself. */
   readonly isOfCopy?: boolean
   /** What all reads of one fetch have waited for the object store together; each adds to it. */

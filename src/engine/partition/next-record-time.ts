@@ -26,7 +26,12 @@ export type Readable = Pick<PartitionStore, 'read' | 'highWatermark' | 'isReady'
 export async function nextRecordTime(partition: Readable, offset: Offset): Promise<number | null> {
   let from = offset
   for (let skipped = 0; from < partition.highWatermark; skipped++) {
-    const { error, records, release, isLate } = await partition.read({ from, bytesMax: 1, minOne: true })
+    const { error, records, release, isLate } = await partition.read({
+      from,
+      bytesMax: 1,
+      minOne: true,
+      isLookup: true,
+    })
     const header = records.length > 0 ? readBatchHeaderOfRope(records) : null
     release?.()
     if (error !== 'NONE') return null

@@ -61,7 +61,7 @@ export class PartitionReads {
 
   async #readRemote(request: ReadRequest, own: Miss | 'no replica'): Promise<ReadOutcome> {
     const { error, records, ...more } = await readRemote(this.#state, request, own)
-    this.#state.traffic.bytesOut += records.length
+    if (request.isLookup !== true) this.#state.traffic.bytesOut += records.length
     this.#state.log.store.reads.remoteBytes += records.length
     return { ...this.#outcome(this.#state.isClosed ? 'UNKNOWN_TOPIC_OR_PARTITION' : error, records), ...more }
   }
@@ -94,9 +94,9 @@ export class PartitionReads {
     if (end <= request.from) return this.#outcome('NONE')
     try {
       const read = this.#state.log.readCopy(segment, request, end)
-      if (!(read instanceof Promise)) return this.#read(read, true)
+      if (!(read instanceof Promise)) return this.#read(request, read, true)
       return read.then(
-        done => (done.error === 'NONE' ? this.#read(done, false) : this.#missed(request, 'corrupt')),
+        done => (done.error === 'NONE' ? this.#read(request, done, false) : this.#missed(request, 'corrupt')),
         error => this.#missed(request, missOf(error)),
       )
     } catch (error) {
@@ -111,10 +111,10 @@ export class PartitionReads {
     return request.isOfCopy === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
   }
 
-  #read({ error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
+  #read(request: ReadRequest, { error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
     const { reads } = this.#state.log.store
     const bytes = records.length
-    this.#state.traffic.bytesOut += bytes
+    if (request.isLookup !== true) this.#state.traffic.bytesOut += bytes
     if (isFromMemory) {
       reads.hits++
       reads.hitBytes += bytes
