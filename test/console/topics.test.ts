@@ -39,6 +39,7 @@ test('topics are created, listed, filtered, sorted and paged', async () => {
   await commit(broker, 'billing', 'orders', [100, 400, 250])
   await commit(broker, 'audit', 'orders', [500, 400, 300])
   await page.getByRole('main').getByRole('link', { name: 'Topics' }).click()
+  await rowOf(page, 'orders').waitFor()
   assert.match(
     (await rowOf(page, 'orders').getByRole('cell').allTextContents()).join('|'),
     /^orders\|3\|1\.2K\|[\d.]+ KiB\|.*\|billing\+1\|450$/,

@@ -128,7 +128,11 @@ function Row({ config, editable, edit, onEdit }: RowProps) {
       {edit === undefined ? (
         <div class="config-value">
           <Value name={name} value={value} />
-          <Badge tone={source === 'topic' ? 'info' : 'neutral'}>{readOnly ? 'read-only' : sources[source]}</Badge>
+          {source === 'default' ? (
+            <span class="muted small nowrap">{readOnly ? 'read-only' : 'default'}</span>
+          ) : (
+            <Badge tone={source === 'topic' ? 'info' : 'neutral'}>{sources[source]}</Badge>
+          )}
         </div>
       ) : (
         <Editor config={config} edit={edit} onChange={to => onEdit({ ...edit, to })} />

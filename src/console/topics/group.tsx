@@ -91,8 +91,8 @@ function Figures({ group }: Shown) {
   const partitions = group.topics.reduce((sum, { positions }) => sum + positions.length, 0)
   return (
     <Stats>
-      <Stat label="Lag" value={count(group.lag)} tone={lagTone(group)} note="Records to read" />
-      <Stat label="Behind" value={behind(group)} tone={lagTone(group)} note="Age of the oldest" />
+      <Stat label="Lag" value={count(group.lag)} tone={lagTone(group)} note="records to read" />
+      <Stat label="Behind" value={behind(group)} tone={lagTone(group)} note="age of the oldest" />
       <Stat
         label="Members"
         value={count(group.members.length)}
@@ -101,7 +101,7 @@ function Figures({ group }: Shown) {
       <Stat
         label="Partitions"
         value={count(partitions + group.leftOut)}
-        note={`In ${plural(group.topics.length, 'topic')}`}
+        note={`in ${plural(group.topics.length, 'topic')}`}
       />
     </Stats>
   )
@@ -224,7 +224,7 @@ function Offset({ topic, of: { partition, offset, start, end } }: { readonly top
   if (offset === null || start === null || end === null || offset >= end) return <Figure value={offset} />
   return (
     <a
-      href={href(['topics', topic, 'records'], { partition, offset: Math.max(offset, start) })}
+      href={href(['topics', topic, 'records'], { partition, offset: Math.max(offset, start), order: 'oldest' })}
       title="Show the next records"
     >
       {count(offset)}

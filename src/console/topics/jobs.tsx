@@ -16,11 +16,11 @@ import { behind, Figure, lagTone, None } from './lag.tsx'
 import { everyMs } from './listing.tsx'
 
 const states = [
-  { id: 'ready', label: 'Ready', note: 'Waiting for a worker' },
-  { id: 'locked', label: 'Locked', note: 'Held by a worker' },
-  { id: 'delayed', label: 'Delayed', note: 'Not due yet' },
-  { id: 'blocked', label: 'Blocked', note: 'Behind their key' },
-  { id: 'dead', label: 'Dead', note: 'No attempts left' },
+  { id: 'ready', label: 'Ready', note: 'waiting for a worker' },
+  { id: 'locked', label: 'Locked', note: 'held by a worker' },
+  { id: 'delayed', label: 'Delayed', note: 'not due yet' },
+  { id: 'blocked', label: 'Blocked', note: 'behind their key' },
+  { id: 'dead', label: 'Dead', note: 'rejected or out of attempts' },
 ] as const
 
 export const jobColumns: readonly Column<{ readonly jobs: JobCounts | null }>[] = states.map(({ id, label }) => ({

@@ -69,8 +69,8 @@ export function TopicPage({ params }: { readonly params: Params }) {
 
 function Figures({ topic }: { readonly topic: TopicDetails }) {
   const { groupCount, groupsComplete, lastWriteMs } = topic
-  const replicas = topic.diskless ? 'In the object store' : plural(topic.replicationFactor, 'replica')
-  const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? 'No groups' : 'Not known'
+  const replicas = topic.diskless ? 'in the object store' : plural(topic.replicationFactor, 'replica')
+  const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? 'no groups' : 'groups not known'
   return (
     <div class="compact-stats">
       <Stats>
