@@ -53,7 +53,7 @@ export async function clusterHistory(
     const own = events.filter(event => event.nodeId === nodeId)
     const lacks = (i: number) => {
       const startMs = fromMs + i * slotMs
-      return !Number.isNaN(points[i]?.bytesIn) && startMs < untilMs && mayHaveServed(own, startMs, untilMs)
+      return !Number.isNaN(points[i]?.bytesIn) && startMs + slotMs <= untilMs && mayHaveServed(own, startMs, untilMs)
     }
     return rangesOf(lacks).map(([from, to]) => ({ nodeId, fromMs: fromMs + from * slotMs, toMs: fromMs + to * slotMs }))
   })

@@ -90,7 +90,7 @@ export const storeUseApi = api(
   {
     errorCode: int16,
     uptimeMs: float64,
-    producedBytes: float64,
+
     requests: array(struct({ operation: string, count: float64 })),
     topicRequests: array(struct({ operation: string, topicId: uuid, count: float64 })),
   },

@@ -110,7 +110,7 @@ export class Recorder {
     const { requests = [], topicRequests = [] } = engine.archive?.store ?? {}
     return {
       uptimeMs: this.#uptimeMs,
-      producedBytes: engine.figures().appended.bytes,
+
       requests: [...requests].flatMap(([operation, byUse]) => [...byUse.values()].map(count => ({ operation, count }))),
       topicRequests: [...topicRequests].flatMap(([operation, byTopic]) =>
         Array.from(byTopic, ([topicId, count]) => ({ operation, topicId, count })),

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { TopicId } from '../../base/ids.ts'
+import { LagSample, lagsMax, RateSample, Ring, slotCount, topicsMax } from './ring.ts'
+
+const id = (n: number) => `topic ${n}` as TopicId
+const rates = (n: number) => ({ topicId: id(n), recordsIn: 1, bytesIn: n, bytesOut: 0 })
+const all = { topics: null, groups: null }
+
+test('a slot that was not recorded, or was recorded an hour earlier, is not known', () => {
+  const ring = new Ring()
+  ring.add(5, new RateSample([rates(7)]))
+  ring.add(7, new RateSample([]))
+  const bytesFrom = (first: number) => ring.points(first, all).map(({ bytesIn }) => bytesIn)
+  assert.deepEqual(bytesFrom(5).slice(0, 3), [7, Number.NaN, 0])
+  assert.ok(bytesFrom(5 + slotCount).every(Number.isNaN))
+  ring.add(5 + slotCount, new RateSample([]))
+  assert.ok(Number.isNaN(bytesFrom(5)[0]))
+})
+
+test('beyond the bound the total is exact, and a topic that was left out is not known', () => {
+  const count = topicsMax + 10
+  const sample = new RateSample(Array.from({ length: count }, (_, i) => rates(i + 1)))
+  assert.equal(sample.sum(null).recordsIn, count)
+  assert.equal(sample.sum(new Set([id(count)])).bytesIn, count)
+  assert.ok(Number.isNaN(sample.sum(new Set([id(1)])).bytesIn))
+})
+
+test('lag counts only where both the topic and the group are selected', () => {
+  const lag = (groupId: string, topic: number, records: number) => ({ groupId, topicId: id(topic), records })
+  const sample = new LagSample([lag('a', 1, 1), lag('a', 2, 10), lag('b', 1, 100)])
+  assert.equal(sample.sum(all), 111)
+  assert.equal(sample.sum({ topics: new Set([id(1)]), groups: null }), 101)
+  assert.equal(sample.sum({ topics: new Set([id(1)]), groups: new Set(['a']) }), 1)
+  const many = new LagSample(Array.from({ length: lagsMax + 1 }, (_, i) => lag(`g${i}`, 1, 1)))
+  assert.equal(many.sum(all), lagsMax + 1)
+  assert.ok(Number.isNaN(many.sum({ topics: null, groups: new Set(['g0']) })))
+})
