@@ -22,7 +22,8 @@ const record = 'the sea is calm tonight\n'
 /** Runs lines as a user pastes them, in a folder that looks like a checkout. `files` become variables with their paths. */
 async function paste(lines: readonly string[], variables: object = {}, files: Record<string, string | undefined> = {}) {
   await using dir = await tempDir()
-  symlinkSync(join(import.meta.dirname, '../../bin'), join(dir.path, 'bin'))
+  for (const name of ['bin', 'src', 'node_modules'])
+    symlinkSync(join(import.meta.dirname, '../..', name), join(dir.path, name))
   for (const [name, text = ''] of Object.entries(files)) writeFileSync(join(dir.path, name), text)
   const env = {
     ...process.env,
@@ -46,6 +47,7 @@ test('the lines for a first record work, and the overview then shows the topic',
   await tab.page.getByText('This broker does not create topics automatically').waitFor()
   assert.equal(await paste(lines), record)
   await tab.page.getByText('1 partition', { exact: true }).waitFor()
+  await tab.page.getByText('There is a topic now.').waitFor()
 })
 
 test('with TLS and users the lines authenticate, and hold no password', { skip: withoutKcat }, async () => {

@@ -52,8 +52,8 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
       </header>
       <dl class="node-figures">
         <Figure label="Writes" value={plural(leads, 'partition')} />
-        <Figure label="In" value={byteRate(facts?.rates.bytesIn)} />
-        <Figure label="Out" value={byteRate(facts?.rates.bytesOut)} />
+        <Figure label="Produced" value={byteRate(facts?.rates.bytesIn)} />
+        <Figure label="Fetched" value={byteRate(facts?.rates.bytesOut)} />
       </dl>
       <Disk disk={facts?.disk} label={isStateless ? 'Cache disk' : 'Disk'} />
       <Facts

@@ -56,11 +56,11 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command }: Cl
     return { variables, produce: `${record} ${kcat('-P')}`, consume: kcat('-C -e -q') }
   }
   const isPlain = settings.length === 0
-  const file = isPlain ? '' : `(umask 077; cat > client.properties) <<END\n${settings.join('\n')}\nEND\n`
-  const options = `${firstTopic} -b ${address}${isPlain ? '' : ' --client-config client.properties'}`
+  const file = isPlain ? '' : `(umask 077; cat > ${firstTopic}.properties) <<END\n${settings.join('\n')}\nEND\n`
+  const options = `${firstTopic} -b ${address}${isPlain ? '' : ` --client-config ${firstTopic}.properties`}`
   return {
     variables,
-    produce: `${file}${record} ${command} produce ${options} --create`,
+    produce: `${file}${record} ${command} produce --create ${options}`,
     consume: `${command} consume ${options}`,
   }
 }

@@ -1,5 +1,5 @@
 /** What the overview shows while there is no topic: the commands for a first record. */
-import type { Listeners } from '../../server/http/cluster/types.ts'
+import type { Health, Listeners } from '../../server/http/cluster/types.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
 import { useSession } from '../core/session.ts'
@@ -11,13 +11,25 @@ import { firstLines, firstTopic, type Tool } from './first-lines.ts'
 
 const tools: readonly Tool[] = ['tidelog', 'kcat']
 
-export function FirstRecord() {
+export function FirstRecord({ topics, scope }: Health) {
   const listeners = useApi<Listeners>('listeners')
   const [tool, setTool] = useParam('tool', 'tidelog')
+  const none =
+    scope === 'cluster'
+      ? 'There are no topics yet.'
+      : 'There is no topic that you may see. To create one, you need an ACL for it.'
   return (
     <Card
       title="Send a first record"
-      subtitle="There are no topics yet. This page changes as soon as there is one."
+      subtitle={
+        topics === 0 ? (
+          none
+        ) : (
+          <>
+            There is a topic now. <a href={href(['topics'])}>See its records</a>.
+          </>
+        )
+      }
       actions={<Segmented label="Tool" options={tools} value={tool} onChange={setTool} />}
     >
       <Loaded from={listeners}>{data => <Steps {...data} tool={tool === 'kcat' ? tool : 'tidelog'} />}</Loaded>

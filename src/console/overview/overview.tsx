@@ -1,9 +1,11 @@
 /** The first screen: health, the last hour, the groups that lag most, and the latest events. */
+import { useRef } from 'preact/hooks'
 import type { Health } from '../../server/http/cluster/types.ts'
 import { Timeline } from '../chain/timeline.tsx'
 import { byteRate, count, plural, rate } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href } from '../core/router.ts'
+import { FindRecord } from '../records/find.tsx'
 import { Page, Stat, Stats } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { Charts, useHistory } from './charts.tsx'
@@ -13,8 +15,11 @@ import { LaggingGroups } from './lagging.tsx'
 
 export function OverviewScreen() {
   const health = useApi<Health>('health', { everyMs: 3_000 })
+  // The steps stay after the first has created a topic.
+  const wasEmpty = useRef(false)
+  wasEmpty.current ||= health.data?.topics === 0
   return (
-    <Page title="Overview">
+    <Page title="Overview" actions={!!health.data?.topics && <FindRecord />}>
       <Loaded from={health}>
         {data => (
           <>
@@ -25,7 +30,8 @@ export function OverviewScreen() {
                 data.status !== 'healthy' && data.scope === 'cluster' && <a href={href(['cluster'])}>See the nodes</a>
               }
             />
-            {data.topics === 0 ? <FirstRecord /> : <Traffic {...data} />}
+            {wasEmpty.current && <FirstRecord {...data} />}
+            {data.topics > 0 && <Traffic {...data} />}
           </>
         )}
       </Loaded>

@@ -93,7 +93,7 @@ function optionsOf(
   const axis = { stroke: () => text, font: `11px ${getComputedStyle(parent).fontFamily}`, ticks: { show: false } }
   return {
     ms: 1,
-    padding: [8, 8, 0, 0],
+    padding: [8, 14, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
@@ -119,10 +119,22 @@ function optionsOf(
       {},
       ...series.map((one, index): uPlot.Series => {
         const color = resolved(colorOf(one, index))
-        return { stroke: color, width: 1.75, points: { show: false }, fill: plot => fading(plot, color) }
+        return {
+          stroke: color,
+          width: 1.75,
+          points: { show: false, filter: isolated, size: 5, fill: color },
+          fill: plot => fading(plot, color),
+        }
       }),
     ],
   }
+}
+
+/** A value between two gaps has no line, so it gets a point. */
+function isolated({ data }: uPlot, series: number): number[] | null {
+  const values = [...(data[series] ?? [])]
+  const found = values.flatMap((value, i) => (value != null && values[i - 1] == null && values[i + 1] == null ? i : []))
+  return found.length > 0 ? found : null
 }
 
 function shade(plot: uPlot, times: NonNullable<ChartProps['shaded']>): void {
