@@ -92,7 +92,7 @@ test('a search shows its progress, can be cancelled and continued, and finds a r
   await button(page, 'Cancel').click()
   await page.unrouteAll({ behavior: 'ignoreErrors' })
   await button(page, 'Continue').click()
-  await status(page, '19 matches')
+  await status(page, '19 matches in 130 records')
 
   await page.getByRole('button', { name: /regular expression/ }).click()
   await page.getByRole('searchbox').fill('(')
@@ -130,18 +130,18 @@ test('markup, control characters, invalid UTF-8, 10 MiB, tombstones and transact
   const value = page.getByRole('region', { name: 'Value' })
   await value.getByText('89 50 4e 47 0d 0a 1a 0a').waitFor()
   for (const [text, mark] of [
-    ['may happen', 'open'],
+    ['may happen', 'open transaction'],
     ['never happened', 'aborted'],
     ['goneRLO', 'tombstone'],
   ] as const) {
     await rowsOf(page).filter({ hasText: text }).getByText(mark, { exact: true }).waitFor()
   }
   await tab.check('records-odd')
-  await button(page, 'Partition 0, offset 0').click()
+  await page.getByRole('button', { name: 'partition 0, offset 0' }).click()
   await value.getByText(markup).waitFor()
-  assert.match(await value.innerText(), /"gpj\.RLOexeNUL"/)
+  assert.match((await value.textContent()) ?? '', /"gpj\.RLOexeNUL"/)
   assert.equal(await page.locator('main img, main script').count(), 0)
-  await button(page, 'Partition 0, offset 2').click()
+  await page.getByRole('button', { name: 'partition 0, offset 2' }).click()
   await page.getByText('The preview has the first 256 KiB of 10 MiB').waitFor()
   assert.ok((await downloaded(page, button(page, 'Download all of it'))).equals(large))
   await page.getByLabel('Hide aborted').check()

@@ -75,7 +75,8 @@ export function factsHandler(storage: Storage, times: RecordTimes): Handler {
       const told = []
       for (const { topicId, index, timeOf } of partitions) {
         const partition = storage.topicById(topicId)?.partitions[index]
-        if (partition?.leader !== storage.nodeId) {
+        // A leader that is not ready would name an end that is too low.
+        if (partition?.leader !== storage.nodeId || !partition.isReady) {
           told.push(unknown)
           continue
         }

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
-import { bytes, clockTime, dateTime, unknown } from '../core/format.ts'
+import { bytes, clockTime, dateTime } from '../core/format.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -25,12 +25,12 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
     <button
       type="button"
       class="record-opener"
-      aria-label={`Partition ${record.partition}, offset ${record.offset}`}
       aria-expanded={detail && openId === idOf(record)}
       onClick={() => onOpen(record)}
     >
       <Icon name={openId === idOf(record) ? 'down' : 'right'} />
       <Time ms={record.timestampMs} />
+      <span class="sr-only">{`, partition ${record.partition}, offset ${record.offset}`}</span>
     </button>
   )
   const columns: Column<PageRecord>[] = [
@@ -44,7 +44,7 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
       label: 'Size',
       numeric: true,
       wideOnly: true,
-      cell: ({ value }) => <span class="muted">{bytes(value?.bytes)}</span>,
+      cell: ({ value }) => <span class="muted">{value && bytes(value.bytes)}</span>,
     },
   ]
   return (
@@ -63,12 +63,12 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
 }
 
 function Time({ ms }: { readonly ms: number }) {
-  if (ms < 0) return <span class="muted">{unknown}</span>
+  if (ms < 0) return <span class="muted">none</span>
   const [day = '', time] = dateTime(ms, { millis: true }).split(' ')
   if (time === undefined) return <span>{day}</span>
   return (
-    <span>
-      <span class="muted wide-only">{day} </span>
+    <span title={`${day} ${time}`}>
+      {!dateTime(Date.now()).startsWith(day) && <span class="muted record-day">{day} </span>}
       {clockTime(ms)}
       <span class="muted wide-only">{time.slice(-4)}</span>
     </span>
@@ -117,11 +117,26 @@ const rowCharsMax = 300
 const oneLine = (text: string) => text.replace(/(?<=[{[,])\r?\n\s*|\r?\n\s*(?=[}\]])/g, ' ')
 
 function Preview({ content, match }: { readonly content: BytesPreview | null; readonly match: SearchMatch | null }) {
-  if (content === null) return <span class="muted">{unknown}</span>
+  if (content === null) return null
   if (content.bytes === 0) return <span class="muted">empty</span>
   if (match !== null) return <Excerpt match={match} />
-  if ('text' in content) return <Text value={oneLine(content.text)} mono clip max={rowCharsMax} />
+  if ('text' in content) return <Line text={oneLine(content.text)} />
   return <span class="text clip mono muted">{hexOf(bytesOf(content).subarray(0, rowCharsMax / 3))}</span>
+}
+
+/** In JSON the names recede, so that the eye finds what differs from row to row. */
+function Line({ text }: { readonly text: string }) {
+  if (!/^[[{]/.test(text)) return <Text value={text} mono clip max={rowCharsMax} />
+  const parts = text.slice(0, rowCharsMax).split(/([[\]{},]+ ?"[^"\\]*":)/)
+  return (
+    <span class="text clip mono">
+      {parts.map((part, index) => (
+        <span key={index} class={index % 2 === 1 ? 'muted' : undefined}>
+          <Text value={part} />
+        </span>
+      ))}
+    </span>
+  )
 }
 
 function Excerpt({ match: { before, text, after } }: { readonly match: SearchMatch }) {

@@ -20,7 +20,11 @@ import { JsonTree } from './json-tree.tsx'
 const transactions: Readonly<Record<TransactionState, readonly [label: string, Tone, meaning: string]>> = {
   committed: ['committed', 'good', 'Its transaction is committed.'],
   aborted: ['aborted', 'bad', 'Its transaction was aborted. Consumers with read_committed never get this record.'],
-  open: ['open', 'warning', 'Its transaction is still open. Consumers with read_committed wait for it to end.'],
+  open: [
+    'open transaction',
+    'warning',
+    'Its transaction is still open. Consumers with read_committed wait for it to end.',
+  ],
   unknown: ['outcome unknown', 'warning', 'The outcome of its transaction could not be looked up.'],
 }
 
@@ -86,12 +90,12 @@ function factsOf(record: PageRecord, highlight: string | undefined): [string, Co
     </>
   )
   const facts: [string, ComponentChildren][] = [
-    ['Key', key === null || isShort(key) ? <Inline content={key} highlight={highlight} /> : bytes(key.bytes)],
     ['Partition', record.partition],
     ['Offset', record.offset],
     ['Time', timestampMs < 0 ? 'none' : time],
     ['Compression', record.compression],
   ]
+  if (key === null || isShort(key)) facts.unshift(['Key', <Inline content={key} highlight={highlight} />])
   return transaction === null ? facts : [...facts, ['Transaction', <TransactionBadge state={transaction} />]]
 }
 

@@ -40,12 +40,15 @@ const headersMax = 1 << 16
 const timed = new Script('work()')
 /** The last search, which the next job most likely has too: RE2 gets faster as it builds its states. */
 let compiled: { readonly key: string; readonly finder: Finder | string } | null = null
+/** The jobs of the same request for other partitions are in the queue already, and each would take as long. */
+let tooSlow: (ScanRefused & { readonly key: string; readonly untilMs: number }) | null = null
 let timedContext: { work?: (() => Scanned) | null } | undefined
 
 export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
   const { search } = job.filter
   if (search === null) return new Scan(job, null).run()
   const key = JSON.stringify(search)
+  if (tooSlow?.key === key && monotonicMs() < tooSlow.untilMs) return { refusal: tooSlow.refusal }
   if (compiled?.key !== key) compiled = { key, finder: finderOf(search) }
   const { finder } = compiled
   if (typeof finder === 'string') return { refusal: finder }
@@ -57,7 +60,9 @@ export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Sca
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
     compiled = null
-    return { refusal: `the search took more than ${searchMsMax / 1000} s for one batch of records` }
+    const refusal = `the search took more than ${searchMsMax / 1000} s for one batch of records`
+    tooSlow = { key, refusal, untilMs: monotonicMs() + searchMsMax / 5 }
+    return { refusal }
   } finally {
     timedContext.work = null
   }

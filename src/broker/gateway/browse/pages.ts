@@ -42,6 +42,8 @@ interface Lane {
   /** No record that is still to be scanned comes before this time, in the order of the page. */
   boundMs: number
   hasStepped: boolean
+  /** Records that its steps have compared with the filter. */
+  count: number
 }
 
 export async function readPage(request: PageRequest): Promise<Done<{ readonly page: RecordsPage }>> {
@@ -80,7 +82,6 @@ export function sentenceOf({ error, message }: Refused): string {
 class Merge {
   readonly records: PageRecord[] = []
   readonly unreadable: PageGap[] = []
-  scanned = 0
   readonly #request: PageRequest
   readonly #isBackward: boolean
   readonly #lanes: readonly Lane[]
@@ -99,12 +100,20 @@ class Merge {
       const stepBytes = Math.min(wanted, pageBytes / 4 / places.length)
       const scan = new PartitionScan(place.source, place.range, place.position, this.#isBackward, stepBytes)
       const boundMs = this.#isBackward ? newestBefore(place, scan.position) : Number.NEGATIVE_INFINITY
-      return { place, scan, waiting: [], boundMs, hasStepped: false }
+      return { place, scan, waiting: [], boundMs, hasStepped: false, count: 0 }
     })
   }
 
   get isDone(): boolean {
     return this.#front() === null
+  }
+
+  /** Without what was scanned beyond the end of the page, because the next page scans that again. */
+  get scanned(): number {
+    const positions = this.positions()
+    const passed = ({ place, count }: Lane, i: number) =>
+      Math.min(count, Math.abs((positions[i] as number) - place.position))
+    return this.#lanes.reduce((sum, lane, i) => sum + passed(lane, i), 0)
   }
 
   /** Where the next page begins: before the first record that is not on this one. */
@@ -182,7 +191,7 @@ class Merge {
     }
     lane.waiting = done.scanned?.entries.toReversed() ?? []
     lane.boundMs = done.scanned?.reachedMs ?? lane.boundMs
-    this.scanned += done.scanned?.count ?? 0
+    lane.count += done.scanned?.count ?? 0
     if (lane.waiting.length === 0) this.#hasAdvanced = true
   }
 }
