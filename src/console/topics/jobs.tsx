@@ -20,7 +20,7 @@ const states = [
   { id: 'locked', label: 'Locked', note: 'held by a worker' },
   { id: 'delayed', label: 'Delayed', note: 'not due yet' },
   { id: 'blocked', label: 'Blocked', note: 'behind their key' },
-  { id: 'dead', label: 'Dead', note: 'rejected or out of attempts' },
+  { id: 'dead', label: 'Dead', note: 'given up' },
 ] as const
 
 export const jobColumns: readonly Column<{ readonly jobs: JobCounts | null }>[] = states.map(({ id, label }) => ({
