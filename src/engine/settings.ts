@@ -100,6 +100,7 @@ export function nodeLogSettings(options: {
       pace: commitPaceSettings(options.commitIntervalMs ?? 0),
     },
     cacheBytes: options.cacheBytes,
+    readAhead: { readBytesMin: 256 * 1024, bytesMax: Math.min(32 * mib, Math.floor(options.cacheBytes / 8)) },
     flush: {
       runBytes: Math.min(4 * mib, Math.floor(options.cacheBytes / 16)),
       runBytesMax: 8 * mib,

@@ -44,6 +44,7 @@ import type { PartitionFlush } from './partition-flush.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { toProducers } from './producer-table.ts'
+import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { ReplayCache } from './replay-cache.ts'
 import { RoomWatch, type Watched } from './room-watch.ts'
 import { StraightRuns, type StraightSettings } from './straight-runs.ts'
@@ -61,6 +62,8 @@ export interface LogStoreSettings {
   readonly wipesMemory?: boolean
   /** Records may be left in their files for a reader from so many bytes on. */
   readonly lentBytesMin?: number
+  /** Left out for none. */
+  readonly readAhead?: ReadAheadSettings | undefined
 }
 
 /** What happens in the log that a person should hear of. */
@@ -129,6 +132,7 @@ export class LogStore {
   readonly descriptors: Descriptors
   readonly readBuffers: BufferPool
   readonly checked: CheckedStretches
+  readonly readAhead: ReadAhead | null
   readonly files: JournalFiles
   readonly flusher: Flusher
   readonly straight: StraightRuns
@@ -168,6 +172,7 @@ export class LogStore {
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
     this.#replayCache = new ReplayCache(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
     this.checked = new CheckedStretches(settings.lentBytesMin)
+    this.readAhead = settings.readAhead === undefined ? null : new ReadAhead(settings.readAhead, this, io.clock)
     this.files = new JournalFiles({
       ...io,
       identity,
@@ -360,6 +365,7 @@ export class LogStore {
   /** What is in flight becomes durable; then everything is closed. */
   async close(): Promise<void> {
     this.roomWatch.stop()
+    this.readAhead?.close()
     await this.flusher.stop()
     await this.straight.close()
     if (this.#journal !== null) for (const log of this.#partitions) log.flush.giveHeld()

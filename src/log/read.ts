@@ -12,6 +12,7 @@ import { RecordsInFile } from '../wire/records-in-file.ts'
 import type { CheckedStretches } from './checked-stretches.ts'
 import type { Descriptors } from './descriptors.ts'
 import { lend, type Slab } from './log-cache.ts'
+import type { ReadAhead } from './read-ahead.ts'
 import { ReadWindow } from './read-window.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 
@@ -43,6 +44,7 @@ export interface ReadParts {
   readonly descriptors: Descriptors
   readonly readBuffers: BufferPool
   readonly checked?: CheckedStretches
+  readonly readAhead?: ReadAhead | null
 }
 
 const nothing: SegmentRead = { error: 'NONE', records: emptyRope }
@@ -59,8 +61,8 @@ export function readSegment(
 ): SegmentRead | Promise<SegmentRead> {
   if (request.from >= copy.cachedFrom) return readCached(copy, request)
   const { checked } = parts
-  if (request.isUnseen !== true || checked === undefined) return readFile(copy, parts, request)
-  return readUnseen(copy, { ...parts, checked }, request)
+  if (request.isUnseen === true && checked !== undefined) return readUnseen(copy, { ...parts, checked }, request)
+  return parts.readAhead?.read(copy, request) ?? readFile(copy, parts, request)
 }
 
 /** What was checked before stays in the file; what was not is read, and known from then on. */
@@ -132,7 +134,11 @@ export async function readFile(
   return read
 }
 
-async function readChecked(
+/** How much of a file one read takes into memory, unless a single batch is longer. */
+export const windowBytesFor = (bytesMax: number): number => Math.min(Math.max(bytesMax, windowBytesMin), windowBytesMax)
+
+/** As `readFile`, but it reports no corruption. */
+export async function readChecked(
   copy: SegmentCopy,
   parts: ReadParts,
   request: SegmentReadRequest,
@@ -145,7 +151,7 @@ async function readChecked(
   const limit = limitBeforeHoles(copy, request)
   if (limit === null) return corrupt
   const end = copy.progress.flushedBytes
-  const windowBytes = Math.min(Math.max(request.bytesMax, windowBytesMin), windowBytesMax)
+  const windowBytes = windowBytesFor(request.bytesMax)
   let buffer = parts.readBuffers.take(Math.min(windowBytes, end - point.position))
   /** For a batch that is longer than what was asked for: it comes whole. */
   const larger = (bytes: number) => {

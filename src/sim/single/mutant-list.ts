@@ -233,6 +233,16 @@ export const mutants: readonly Mutant[] = [
     bug: edit('log/read.ts', 'if (!batchCrcMatches(ropeOf(bytes.subarray(at, at + header.bytes)), header)) break', ''),
   },
   {
+    name: 'hands out what it has read ahead after it has given the memory back',
+    scenario: 'read-ahead',
+    seedsMax: 20,
+    bug: edit(
+      'log/read-ahead.ts',
+      'this.hits++',
+      'read.release?.(); return { error: read.error, records: read.records, end: read.end }',
+    ),
+  },
+  {
     name: 'keeps a segment less than it should',
     scenario: 'mixed',
     seedsMax: 100,

@@ -215,6 +215,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
       acceptDataLoss,
       wipesMemory: true,
       lentBytesMin: 1,
+      readAhead: tuning.readAhead,
     },
     retentionCheckMs: tuning.retentionCheckMs,
     compaction: tuning.compaction ?? { ...compactionSettings, isOn: false },

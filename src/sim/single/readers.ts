@@ -80,7 +80,7 @@ export async function catchUpReader(workload: Workload, prng: Prng): Promise<voi
     for (let steps = prng.between(1, 10); steps > 0 && workload.doorsOpen && !workload.stopping; steps--) {
       const result = await workload.read(process, partition, {
         from: position,
-        bytesMax: prng.pick([0, 300, 3000, 30_000]),
+        bytesMax: workload.profile.steadyReadBytes ?? prng.pick([0, 300, 3000, 30_000]),
         minOne: prng.chance(0.8),
         lingerMs: prng.chance(0.2) ? 30 * prng.float() : 0,
         forgets: prng.chance(0.1),

@@ -3,10 +3,12 @@
  * up and are recycled many times in a second, and uneven on purpose: a run that has all features at once rarely goes deep
  * into any of them.
  */
+
 import type { Prng } from '../../base/prng.ts'
 import type { CompactionSettings } from '../../config/compaction-settings.ts'
 import type { ArchiveSettings } from '../../config/tiering-settings.ts'
 import type { CommitPaceSettings } from '../../log/commit-pace.ts'
+import type { ReadAheadSettings } from '../../log/read-ahead.ts'
 import type { TransactionsPlan } from '../transactions/workload.ts'
 import type { AdminHabits } from './admin.ts'
 import type { GroupsPlan } from './group-workload.ts'
@@ -32,6 +34,8 @@ export interface NodeTuning {
   readonly straightBytesMin: number
   /** Also in a cluster. Left out for no. */
   readonly clusterWritesOnce?: boolean
+  /** Left out for none. */
+  readonly readAhead?: ReadAheadSettings
   readonly openFilesMax: number
   readonly retentionCheckMs: number
   /** Of the topic that groups write to. */

@@ -34,6 +34,8 @@ export interface Profile {
   readonly sendsMax: number
   readonly recordsMax: number
   readonly fillBytesMax: number
+  /** Readers that catch up always ask for so much, as real consumers do, and no records stay in files. Left out for any sizes. */
+  readonly steadyReadBytes?: number
   /** One batch in so many is this large; 0 for none. */
   readonly hugeEvery: number
   readonly hugeBytes: number
@@ -325,7 +327,7 @@ export class Workload {
     this.world.count('reads')
     this.open.set(request, `read of ${partition.key} from ${from}`)
     // Every other one goes to a socket.
-    const isUnseen = request % 2 === 0
+    const isUnseen = request % 2 === 0 && this.profile.steadyReadBytes === undefined
     const answer = await this.world.ask(process, () => store.read({ from: from as Offset, bytesMax, minOne, isUnseen }))
     this.open.delete(request)
     if (answer.kind === 'failed') this.#noteFailure('read', answer.error)

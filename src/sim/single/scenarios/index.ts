@@ -13,6 +13,7 @@ import { lostDisk } from './lost-disk.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
+import { readAhead } from './read-ahead.ts'
 import { rot } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
 import { stored, storedGroups } from './stored.ts'
@@ -42,4 +43,5 @@ export const scenarios: readonly Scenario[] = [
   stored,
   storedCompaction,
   storedGroups,
+  readAhead,
 ]

@@ -1,0 +1,140 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { Offset } from '../base/ids.ts'
+import { flattenRope } from '../base/rope.ts'
+import type { ManualClock } from '../sim/fakes/clock.ts'
+import type { Fault, Operation } from '../sim/fakes/disk.ts'
+import { Gate, rest, until } from './journal.test-kit.ts'
+import { storedAt, type TestBatch, TestPartition, testBatch } from './log.test-kit.ts'
+import { keepMs } from './read-ahead.ts'
+import type { SegmentCopy } from './segment-copy.ts'
+
+const drafts = Array.from({ length: 40 }, (_, i) => testBatch({ records: 1, fill: 500, text: `${10 + i}` }))
+const batchBytes = (drafts[0] as TestBatch).bytes.length
+/** What a read ahead reserves: no read takes less of a file. */
+const windowBytes = 64 * 1024
+
+/** A sealed segment that is only in its file. Each read asks for two batches. */
+async function onDisk(bytesMax = 8 * windowBytes) {
+  const written = await TestPartition.fresh()
+  for (const draft of drafts) await written.acknowledged(draft)
+  await written.roll()
+  await written.flush()
+  const gate = new Gate()
+  const disk = { reads: 0, isBroken: false }
+  const fault = ({ kind, path }: Operation): Fault | null => {
+    if (kind !== 'read' || !path.endsWith('.log')) return null
+    disk.reads++
+    return disk.isBroken ? { error: 'EIO' } : null
+  }
+  const settings = { readAhead: { readBytesMin: 2 * batchBytes, bytesMax } }
+  const restarted = await written.restart()
+  const t = await TestPartition.open(restarted.disk.kill({ fault, schedule: gate.schedule }), restarted.chain, {
+    settings,
+  })
+  const copy = t.log.copies[0] as SegmentCopy
+  const read = async (from: number, { limit = drafts.length, batches = 2 } = {}) => {
+    const request = { from: from as Offset, bytesMax: batches * batchBytes, minOne: true }
+    const { error, records, release } = await t.log.readCopy(copy, request, limit as Offset)
+    const bytes = Buffer.from(flattenRope(records))
+    release?.()
+    return error === 'NONE' ? bytes : error
+  }
+  /** Leaves the two batches at `from + 4` read ahead. */
+  const begin = async (from: number) => {
+    await read(from)
+    await read(from + 2)
+    await rest()
+  }
+  const hits = () => t.store.readAhead?.hits
+  const expire = async () => {
+    for (let i = 0; i < 2; i++) (t.store.io.clock as ManualClock).advance(keepMs)
+    await rest()
+  }
+  return { t, copy, gate, disk, read, begin, hits, expire }
+}
+
+const stored = (from: number, to: number) =>
+  Buffer.concat(drafts.slice(from, to).map((draft, i) => storedAt(from + i, draft)))
+
+describe('reading ahead', () => {
+  it('has each part of a sequential reader ready from the third on, and reads each part once', async () => {
+    const { t, disk, read, hits } = await onDisk()
+    disk.reads = 0
+    for (let from = 0; from < drafts.length; from += 2) {
+      assert.deepEqual(await read(from), stored(from, from + 2))
+      await rest()
+    }
+    assert.deepEqual([hits(), disk.reads, t.store.readBuffers.lentBytes], [18, 20, 0])
+  })
+
+  it('leaves alone readers that jump, change their size or read little', async () => {
+    const { t, read } = await onDisk()
+    for (const from of [0, 10, 20, 6]) await read(from)
+    await read(8, { batches: 3 })
+    for (const from of [30, 31, 32]) await read(from, { batches: 1 })
+    await rest()
+    assert.equal(t.store.readBuffers.lentBytes, 0)
+  })
+
+  it('gives no reader more than it may see', async () => {
+    const { t, read, begin } = await onDisk()
+    await begin(0)
+    assert.deepEqual(await read(4, { limit: 5 }), stored(4, 5))
+    assert.equal(t.store.readBuffers.lentBytes, 0)
+  })
+
+  it('never serves corrupt bytes: the reader gets the batches before them, and then the error', async () => {
+    const { t, copy, read, begin } = await onDisk()
+    t.disk.files.flip(copy.logPath, 5 * batchBytes + 100, 1)
+    await begin(0)
+    assert.deepEqual(await read(4), stored(4, 5))
+    await rest()
+    assert.equal(await read(5), 'CORRUPT_MESSAGE')
+    assert.equal(t.store.readBuffers.lentBytes, 0)
+  })
+
+  it('leaves a failed read to the reader, which may find the disk working again', async () => {
+    const { disk, read, begin } = await onDisk()
+    await begin(0)
+    disk.isBroken = true
+    assert.deepEqual(await read(4), stored(4, 6))
+    await rest()
+    disk.isBroken = false
+    assert.deepEqual(await read(6), stored(6, 8))
+    await rest()
+    disk.isBroken = true
+    assert.deepEqual(await read(8), stored(8, 10))
+    await assert.rejects(read(10), { code: 'EIO' })
+  })
+
+  it('holds no more than its bound for readers that never come back, and gives that up', async () => {
+    const { t, read, begin, hits, expire } = await onDisk(2 * windowBytes)
+    await begin(0)
+    await begin(6)
+    const { lentBytes } = t.store.readBuffers
+    for (const from of [12, 18, 24]) await begin(from)
+    assert.ok(lentBytes > 0)
+    assert.equal(t.store.readBuffers.lentBytes, lentBytes)
+    await expire()
+    assert.equal(t.store.readBuffers.lentBytes, 0)
+    await begin(30)
+    assert.deepEqual([await read(34), hits()], [stored(34, 36), 1])
+  })
+
+  it('has two reads at the disk at most, and a reader does not queue behind those that wait', async () => {
+    const { t, copy, gate, read, begin } = await onDisk()
+    for (const from of [0, 10, 20, 30]) await begin(from)
+    gate.hold('read')
+    for (const from of [4, 14, 24, 34]) await read(from)
+    await rest()
+    assert.equal(gate.held.length, 2)
+    const own = read(36)
+    await until(() => gate.held.length === 3)
+    gate.open()
+    assert.deepEqual(await own, stored(36, 38))
+    await t.store.close()
+    await rest()
+    assert.deepEqual([copy.untilUnread(), t.store.readBuffers.lentBytes], [null, 0])
+  })
+})

@@ -1,0 +1,182 @@
+/**
+ * Reads and checks the next part of a segment file while a reader is busy with the last one. A consumer has one fetch in flight, so without this
+ * the disk and the consumer would wait for each other.
+ *
+ * Each long read leaves a bookmark at its end. A read that begins at a bookmark and asks for as much again is sequential, and starts the next one.
+ * What was flushed to a file never changes, so a result stays valid while its copy exists. A read ahead that fails says nothing: the reader's
+ * own read then finds the cause.
+ *
+ * Bounds: `bytesMax` of memory, `atOnceMax` reads at the disk and `bookmarksMax` bookmarks; past them readers read for themselves. A bookmark
+ * that no reader comes for is dropped after one or two `keepMs`.
+ */
+import type { Offset } from '../base/ids.ts'
+import type { Clock, Timer } from '../io/clock.ts'
+import {
+  type Border,
+  type ReadParts,
+  readChecked,
+  readFile,
+  type SegmentRead,
+  type SegmentReadRequest,
+  windowBytesFor,
+} from './read.ts'
+import type { SegmentCopy } from './segment-copy.ts'
+
+export interface ReadAheadSettings {
+  /** Shorter reads are left to the kernel's own read-ahead. */
+  readonly readBytesMin: number
+  readonly bytesMax: number
+}
+
+export const keepMs = 2_000
+export const bookmarksMax = 1024
+/** The journal's writes need the same few threads. */
+const atOnceMax = 2
+
+interface Bookmark {
+  readonly copy: SegmentCopy
+  readonly border: Border
+  /** Of the read that ended here. */
+  readonly request: SegmentReadRequest
+  /** Null until it has begun; resolves to null where it found nothing. */
+  reading: Promise<Read | null> | null
+  isOld: boolean
+}
+
+interface Read extends SegmentRead {
+  /** Null where there are no records. */
+  readonly end: Border | null
+}
+
+export class ReadAhead {
+  /** Reads that found their records ready or under way. */
+  hits = 0
+  readonly #settings: ReadAheadSettings
+  readonly #parts: ReadParts
+  readonly #clock: Clock
+  readonly #bookmarks = new Map<string, Bookmark>()
+  /** In order. Each counts as a reader of its copy, and has its memory reserved. */
+  readonly #waiting = new Set<Bookmark>()
+  #underWay = 0
+  #reservedBytes = 0
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(settings: ReadAheadSettings, parts: ReadParts, clock: Clock) {
+    this.#settings = settings
+    this.#parts = parts
+    this.#clock = clock
+  }
+
+  /** As `readFile`. */
+  async read(copy: SegmentCopy, request: SegmentReadRequest): Promise<SegmentRead> {
+    if (request.bytesMax < this.#settings.readBytesMin) return readFile(copy, this.#parts, request)
+    const bookmark = this.#take(copy, request)
+    const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(copy, request, bookmark))
+    // After a batch that is longer than what was asked for, the next would probably not fit either.
+    const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
+    if (read.end !== null && fits) this.#leave(copy, read.end, request, bookmark !== null)
+    return read
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    for (const key of this.#bookmarks.keys()) this.#drop(key)
+  }
+
+  /** Null unless the request continues an earlier one. */
+  #take(copy: SegmentCopy, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
+    const key = keyOf(copy, from)
+    const bookmark = this.#bookmarks.get(key)
+    if (bookmark?.copy !== copy || bookmark.request.bytesMax !== bytesMax) return null
+    this.#bookmarks.delete(key)
+    this.#stopWaiting(bookmark)
+    return bookmark
+  }
+
+  async #readyAt(bookmark: Bookmark | null, { limit }: SegmentReadRequest): Promise<Read | null> {
+    if (bookmark?.reading == null) return null
+    const read = await bookmark.reading
+    this.#reservedBytes -= memoryOf(bookmark)
+    // This reader may see less than the last, as one of committed records does. Records that are known to be lost are served to no reader.
+    if (read?.end != null && read.end.offset <= limit && bookmark.copy.holes.length === 0) {
+      this.hits++
+      return read
+    }
+    read?.release?.()
+    return null
+  }
+
+  async #readNow(copy: SegmentCopy, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
+    const borders: Border[] = []
+    const read = await readFile(copy, this.#parts, request, bookmark?.border, borders)
+    return { ...read, end: borders.at(-1) ?? null }
+  }
+
+  #leave(copy: SegmentCopy, border: Border, request: SegmentReadRequest, isSequential: boolean): void {
+    const key = keyOf(copy, border.offset)
+    const hasMore = border.offset < Math.min(request.limit, copy.cachedFrom) && copy.holes.length === 0
+    if (!hasMore || this.#isClosed || this.#bookmarks.has(key) || this.#bookmarks.size >= bookmarksMax) return
+    const bookmark: Bookmark = { copy, border, request, reading: null, isOld: false }
+    this.#bookmarks.set(key, bookmark)
+    this.#timer ??= this.#clock.setTimer(keepMs, () => this.#sweep())
+    if (!isSequential || copy.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
+    this.#reservedBytes += memoryOf(bookmark)
+    copy.beginRead()
+    this.#waiting.add(bookmark)
+    this.#beginNext()
+  }
+
+  #beginNext(): void {
+    for (const bookmark of this.#waiting) {
+      if (this.#underWay >= atOnceMax) return
+      if (bookmark.copy.isDropped) this.#stopWaiting(bookmark)
+      else {
+        this.#waiting.delete(bookmark)
+        bookmark.reading = this.#readAhead(bookmark)
+      }
+    }
+  }
+
+  async #readAhead({ copy, border, request }: Bookmark): Promise<Read | null> {
+    const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
+    const next = { from: border.offset, limit: request.limit, bytesMax, minOne: false }
+    const borders: Border[] = []
+    this.#underWay++
+    const read = await readChecked(copy, this.#parts, next, border, borders).catch(() => null)
+    this.#underWay--
+    copy.endRead()
+    this.#beginNext()
+    return read === null ? null : { ...read, end: borders.at(-1) ?? null }
+  }
+
+  #stopWaiting(bookmark: Bookmark): void {
+    if (!this.#waiting.delete(bookmark)) return
+    this.#reservedBytes -= memoryOf(bookmark)
+    bookmark.copy.endRead()
+  }
+
+  #sweep(): void {
+    for (const [key, bookmark] of this.#bookmarks) {
+      if (bookmark.isOld) this.#drop(key)
+      bookmark.isOld = true
+    }
+    this.#timer = this.#bookmarks.size === 0 ? null : this.#clock.setTimer(keepMs, () => this.#sweep())
+  }
+
+  #drop(key: string): void {
+    const bookmark = this.#bookmarks.get(key) as Bookmark
+    this.#bookmarks.delete(key)
+    this.#stopWaiting(bookmark)
+    void bookmark.reading?.then(read => {
+      read?.release?.()
+      this.#reservedBytes -= memoryOf(bookmark)
+    })
+  }
+}
+
+const keyOf = (copy: SegmentCopy, offset: Offset) => `${copy.logPath}@${offset}`
+
+/** The pool's buffers have sizes that are powers of two. */
+const memoryOf = ({ request }: Bookmark) => 2 ** Math.ceil(Math.log2(windowBytesFor(request.bytesMax)))

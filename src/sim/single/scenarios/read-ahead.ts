@@ -1,0 +1,19 @@
+import type { Scenario } from '../simulation.ts'
+import { mixed } from './mixed.ts'
+import { rot } from './rot.ts'
+
+export const readAhead: Scenario = {
+  name: 'read-ahead',
+  title:
+    'Readers go through segment files in steady steps, so the node reads ahead, while files are deleted, fail or become corrupt.',
+  overrides: prng => ({
+    tuning: {
+      cacheBytes: 32_768,
+      straightBytesMin: 0,
+      readAhead: { readBytesMin: 1, bytesMax: prng.pick([1, 8]) * 65_536 },
+    },
+    profile: { sendsMax: 400, recordsMax: 5, fillBytesMax: 50, steadyReadBytes: prng.pick([600, 1200]) },
+    crowd: { catchUpReaders: 4 },
+  }),
+  run: simulation => simulation.prng.pick([mixed, mixed, rot]).run(simulation),
+}
