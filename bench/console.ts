@@ -4,7 +4,7 @@
  *     node bench/console.ts [--records N] [--partitions N] [--codec NAME] [--batch N]
  *
  * Ten million JSON records of about 100 bytes in 12 partitions by default, in batches of 150 and with the times at which they were produced.
- * The broker restarts before it is measured, so its cache is empty. Bytes are all that the process read, from the page cache or
+ * The broker restarts before it is measured, so its indexes are coarse, and its cache has only what it replays from the journal. Bytes are all that the process read, from the page cache or
  * the disk; io_uring is off, because the kernel does not count its reads. The searches find one record, the oldest. Linux.
  */
 import { readFileSync } from 'node:fs'

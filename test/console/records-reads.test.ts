@@ -18,14 +18,14 @@ const partitions = 4
 const batchRecords = 150
 
 /** All records lie within a few seconds, as after a bulk load. After the restart none is in memory. */
-async function bytesRead(batches: number): Promise<{ firstPage: number; seek: number }> {
+async function bytesRead(batches: number, segmentBytes: number): Promise<{ firstPage: number; seek: number }> {
   const disk = new MemoryDisk()
   const beganMs = Date.now() - 10_000
   {
     await using node = await startNode(disk, { compute })
     const made = await node.broker
       .door('User:a')
-      .createTopic('t', { partitions, configs: { 'segment.bytes': `${8 << 20}` } })
+      .createTopic('t', { partitions, configs: { 'segment.bytes': `${segmentBytes}` } })
     assert.ok(made.error === 'NONE')
     const stores: readonly PartitionStore[] = made.topic.partitions
     const model = buildBatch(Array.from({ length: batchRecords }, () => ({ value: 'x'.repeat(100) })))
@@ -68,11 +68,16 @@ async function bytesRead(batches: number): Promise<{ firstPage: number; seek: nu
 }
 
 test('a first page and a seek by time read under 1 MB, in 60,000 records as in 600,000', async t => {
-  const [small, large] = [await bytesRead(400), await bytesRead(4_000)]
+  const [small, large] = [await bytesRead(400, 8 << 20), await bytesRead(4_000, 8 << 20)]
   t.diagnostic(JSON.stringify({ small, large }))
   for (const what of ['firstPage', 'seek'] as const) {
     assert.ok(large[what] < 1e6, `${what} read ${large[what]} bytes`)
     // The disk is read in windows of 64 KiB, and where they fall differs.
     assert.ok(large[what] < small[what] + 2 * 65_536, `${what} read ${small[what]} bytes, then ${large[what]}`)
   }
+})
+
+test('a seek reads as little in an open segment, whose index is coarse after a restart', async () => {
+  const { seek } = await bytesRead(6_000, 1 << 30)
+  assert.ok(seek < 1e6, `the seek read ${seek} bytes`)
 })

@@ -1,6 +1,6 @@
 /** Produces one record, or the records of a file. */
 import { useEffect, useId, useMemo, useState } from 'preact/hooks'
-import { bodyBytesMax, type JsonBytes } from '../../wire/json-bytes.ts'
+import type { JsonBytes } from '../../wire/json-bytes.ts'
 import { ApiProblem, apiPath, post, problemOf } from '../core/api.ts'
 import { bytes, count, plural } from '../core/format.ts'
 import { Meter } from '../ui/badge.tsx'
@@ -57,7 +57,12 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
       headers: headers.filter(([name, text]) => name !== '' || text !== ''),
       partition,
     }
-    const [place] = (await send(topic, [record])).records
+    const { records } = await send(topic, [record]).catch(error => {
+      const { code, message, hint, status } = problemOf(error)
+      // The route also serves queues, and its hints point to their page.
+      throw new ApiProblem(code, message, hint.includes('docs/') ? '' : hint, status)
+    })
+    const [place] = records
     toast(`Produced to partition ${place?.partition}, offset ${place?.offset}`)
   }
   const isBrokenJson = !isTombstone && /^\s*[[{]/.test(value) && !isJson(value)
@@ -242,6 +247,8 @@ function shown(value: JsonBytes): string {
   return typeof value === 'string' ? value : `(${bytes(Math.floor((value.base64.replace(/=/g, '').length * 3) / 4))})`
 }
 
+/** The API's limit. */
+const bodyBytesMax = 8 << 20
 /** Far below the API's limits for records and JSON values. */
 const requestCharsMax = 500_000
 const requestRecordsMax = 5_000

@@ -9,6 +9,7 @@ import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
 import { batchesFrom, batchesSince } from '../../log/batch-lookup.ts'
+import { pointNearTime } from '../../log/near-time.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { SegmentCopy } from '../../log/segment-copy.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
@@ -107,7 +108,7 @@ export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise
     if (!(await mayHold(lookUp, segment, timestampMs))) return null
     if (times.asked(segment) !== null) return findInSegment(lookUp, segment, timestampMs)
     if (segment.maxTimestamp < timestampMs) return null
-    const { offset } = await segment.pointBeforeTime(timestampMs)
+    const { offset } = await pointNearTime(log, segment, timestampMs)
     return { offset: Math.max(offset, log.logStartOffset) as Offset }
   }
   for (const segment of segmentsNow(lookUp, 'oldest first')) {

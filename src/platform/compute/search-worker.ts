@@ -15,6 +15,9 @@ function run(job: ScanJob): Scanned | ScanRefused {
   } catch (error) {
     // Any other error would stop the node. A scan changes nothing, so its failure concerns only its request.
     throw new TidelogError('OVERLOADED', `a scan of records failed: ${String(error)}`, error)
+  } finally {
+    // Frees the memory now. The collector does not feel what was handed over, and would let a gigabyte of it gather.
+    ;(job.batches.buffer as ArrayBuffer).transfer(0)
   }
 }
 

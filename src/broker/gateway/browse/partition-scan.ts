@@ -81,7 +81,8 @@ export class PartitionScan {
     let bytes = 0
     // A read ends with its segment, so it may take several to reach `to`.
     for (let at = from; at < to; ) {
-      const read = await readStored(this.#source, at, bytesMax)
+      const expectedBytes = Math.ceil(((to - at) / this.#offsetsPerByte) * 1.05) + stepBytesMin
+      const read = await readStored(this.#source, at, Math.min(expectedBytes, bytesMax))
       if (read.error !== 'NONE') return read
       // Compaction has replaced the batches between two reads, and these overlap.
       if (reads.length > 0 && read.base < at) [from, reads, bytes] = [at, [], 0]

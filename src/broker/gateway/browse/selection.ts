@@ -31,7 +31,7 @@ export interface Place {
 export const readsAtOnce = 4
 /** Lookups that read nothing, but wait for seconds if the leader is gone. */
 const lookUpsAtOnce = 1_000
-const seekStepsMax = 3
+const seekStepsMax = 8
 
 export async function placesOf(
   gateway: Door,
