@@ -87,6 +87,19 @@ describe('a session', () => {
     assert.deepEqual([await listing(again), await listing(admin)], ['LOGIN_REQUIRED', 'OK'])
   })
 
+  it('takes a running export with it when it ends', async () => {
+    await using broker = await startBroker({ http: true, users })
+    await broker.createTopic('large')
+    // Far more than the sockets' buffers hold.
+    for (let count = 0; count < 64; count++) await broker.produce('large', [{ value: 'x'.repeat(900_000) }])
+    const { session } = (await apiAt(portOf(broker), asAdmin)<NewSession>('POST', '/api/v1/session', {})).body
+    const headers = { authorization: `Session ${session}` }
+    const response = await fetch(`http://${broker.http}/api/v1/topics/large/export`, { headers })
+    assert.equal(response.status, 200)
+    assert.equal(await outcome(apiAt(portOf(broker), headers)('DELETE', '/api/v1/session')), 'OK')
+    await assert.rejects(response.arrayBuffer())
+  })
+
   it('begins with a token, and lasts no longer than the token', async () => {
     await using dir = await tempDir()
     const issuer = new TokenIssuer('key')

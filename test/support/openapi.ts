@@ -8,6 +8,7 @@ type Content = Readonly<Record<string, { readonly schema: object }>>
 
 export interface DescribedOperation {
   readonly operationId: string
+  readonly tags: readonly string[]
   readonly parameters?: readonly { readonly name: string; readonly in: string; readonly required?: boolean }[]
   readonly requestBody?: { readonly content: Content }
   readonly responses: Readonly<Record<string, { readonly content: Content }>>

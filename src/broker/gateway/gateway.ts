@@ -303,8 +303,11 @@ export class Door {
 
   /** Appends records to the partitions that they belong to, with their delays; see `add-records.ts`. */
   async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
-    const unsure = this.#isKnown(topic) ? null : await this.#attempt('produce', () => this.find(topic))
-    const found = unsure === null || unsure.error === 'NONE' ? this.#topic(accessRules.produce, topic) : unsure
+    // One rule for known and unknown topics, so that a refusal does not show which of them exist.
+    const find = () => this.#topic(accessRules.produce, topic)
+    const found = this.#isKnown(topic)
+      ? find()
+      : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
     return addRecords(this, found.topic, records, this.#parts.clock.nowMs())
   }

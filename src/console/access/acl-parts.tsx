@@ -2,7 +2,7 @@
 import type { AclResourceType, AclRow, UserList } from '../../server/http/access/types.ts'
 import { useApi } from '../core/load.ts'
 import { Badge } from '../ui/badge.tsx'
-import { Text } from '../ui/text.tsx'
+import { classes, Text } from '../ui/text.tsx'
 
 /** The operations that the broker checks on each kind of resource. */
 export const operationsOf = {
@@ -43,15 +43,12 @@ export function Resource({ acl: { resourceType, patternType, resourceName } }: {
   )
 }
 
-/** As a sentence: "Allow alice to read topic orders". */
-export function AclSentence({ acl }: { readonly acl: AclRow }) {
+/** As in "Allow Read on topic orders for alice". */
+export function AclSentence({ acl, boxed = true }: { readonly acl: AclRow; readonly boxed?: boolean }) {
   return (
-    <p class="access-sentence">
-      <Permission acl={acl} />{' '}
-      <strong>
-        <Principal acl={acl} />
-      </strong>{' '}
-      {acl.operation === 'all' ? 'all operations' : labelOf(acl.operation)} on <Resource acl={acl} />
+    <p class={classes('access-sentence', boxed && 'boxed')}>
+      <Permission acl={acl} /> <strong>{acl.operation === 'all' ? 'All operations' : labelOf(acl.operation)}</strong> on{' '}
+      <Resource acl={acl} /> for <strong>{acl.principal === 'User:*' ? 'every user' : <Principal acl={acl} />}</strong>
       {acl.host !== '*' && (
         <>
           {' '}

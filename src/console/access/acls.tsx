@@ -94,6 +94,7 @@ function columnsFor(onDelete: (acl: AclRow) => void): Column<AclRow>[] {
     {
       id: 'user',
       label: 'User',
+      wideOnly: true,
       sortBy: acl => acl.principal,
       cell: acl => (
         <div class="access-user">
@@ -104,6 +105,7 @@ function columnsFor(onDelete: (acl: AclRow) => void): Column<AclRow>[] {
     {
       id: 'operation',
       label: 'Operation',
+      wideOnly: true,
       sortBy: acl => `${acl.permission} ${acl.operation}`,
       cell: acl => (
         <span class="access-operation">
@@ -118,9 +120,12 @@ function columnsFor(onDelete: (acl: AclRow) => void): Column<AclRow>[] {
       grow: true,
       sortBy: acl => `${acl.resourceType} ${acl.resourceName}`,
       cell: acl => (
-        <div class="access-resource">
-          <Resource acl={acl} />
-        </div>
+        <>
+          <div class="access-resource wide-only">
+            <Resource acl={acl} />
+          </div>
+          <AclSentence acl={acl} boxed={false} />
+        </>
       ),
     },
     {

@@ -14,10 +14,18 @@ import { Notice, ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { hasExpired, loadSession, logInByPassword, logInByToken, logOut, sessionInfo } from './login.ts'
 
+const checkMs = 30_000
+
 export function Gate({ children }: { readonly children: ComponentChildren }) {
-  const { problem, reload } = useLoad('session', loadSession, { everyMs: 30_000 })
+  const { problem, reload } = useLoad('session', loadSession, { everyMs: checkMs })
   useEffect(() => loginsRequired.subscribe(reload), [])
   const info = useStore(sessionInfo)
+  useEffect(() => {
+    if (info?.expiresAtMs == null) return
+    // If this browser's clock is ahead of the node's, it asks again until the node agrees.
+    const timer = setTimeout(reload, Math.min(Math.max(info.expiresAtMs - Date.now(), 2_000), checkMs))
+    return () => clearTimeout(timer)
+  }, [info])
   if (info === null) {
     if (problem === null) return null
     return (

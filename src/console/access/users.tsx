@@ -55,7 +55,13 @@ export function Users() {
       label: 'Permissions',
       wideOnly: true,
       cell: ({ name, superUser }) =>
-        superUser ? <span class="muted">All</span> : <a href={href(['access', 'acls'], { q: `User:${name}` })}>ACLs</a>,
+        superUser ? (
+          <span class="muted">All</span>
+        ) : (
+          <a href={href(['access', 'acls'], { q: `User:${name}` })} class="nowrap">
+            Show ACLs
+          </a>
+        ),
     },
     {
       id: 'actions',
