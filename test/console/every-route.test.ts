@@ -182,7 +182,7 @@ describe('every route', () => {
     const nearly = { topic: 'secre-topic', group: 'secre-group', queue: 'secre-queue' }
     const assertNothingShown = async (requests: readonly Request[]) => {
       for (const request of requests.filter(({ key }) => !/openapi|session/.test(key)))
-        assert.doesNotMatch((await send(ada, request)).text, /secret/, `${request.method} ${request.url}`)
+        assert.doesNotMatch((await send(ada, request)).text, /secret|dlq\.jobs/, `${request.method} ${request.url}`)
     }
     await assertNothingShown([own, mixed, { ...own, group: 'joined' }, nearly].flatMap(requestsFor))
     // Describe on the cluster adds the nodes, and no topic. Only the metrics are the same for all who may read them.

@@ -172,7 +172,7 @@ async function listGroups({ see, engine }: Seen, ask: PageAsk) {
   }
 }
 
-async function describeGroup({ see, engine, queues }: Seen, groupId: string) {
+async function describeGroup({ see, engine, queues, gateway }: Seen, groupId: string) {
   const overview = see()
   const { offsetsMax, lookUpsMax } = groupBounds
   const group = await overview.group(groupId, { offsetsMax, lookUps: { left: lookUpsMax } })
@@ -182,10 +182,12 @@ async function describeGroup({ see, engine, queues }: Seen, groupId: string) {
     const ids = groups.slice(0, candidatesMax).map(listed => listed.groupId)
     throw unknown('UNKNOWN_GROUP', 'group', groupId, ids, '/api/v1/groups')
   }
-  if (group.described.type !== 'share') return groupView(group)
+  const client = gateway()
+  const view = groupView(group, topic => client.refusal(accessRules.metadata, topic) === null)
+  if (group.described.type !== 'share') return view
   const described = await queues().describe(groupId)
   if (described.error !== 'NONE') throw loading(engine())
-  return { ...groupView(group), ...queuesView(shownQueues(described.partitions)) }
+  return { ...view, ...queuesView(shownQueues(described.partitions)) }
 }
 
 /** A share group has no committed offsets: its lag is the number of unfinished records. */
@@ -200,7 +202,7 @@ function queuesView(queues: readonly ShownQueue[]) {
   }
 }
 
-function groupView({ described, offsets, leftOut }: GroupView) {
+function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: string) => boolean) {
   const known = offsets.flatMap(({ lagSeconds }) => lagSeconds ?? [])
   const { type = 'classic' } = described
   const hasAssignments = type !== 'classic' || described.protocolType === 'consumer'
@@ -215,7 +217,9 @@ function groupView({ described, offsets, leftOut }: GroupView) {
       instanceId,
       clientId,
       clientHost,
-      assignment: hasAssignments ? consumerAssignment(assignment) : null,
+      assignment: hasAssignments
+        ? (consumerAssignment(assignment)?.filter(({ topic }) => maySee(topic)) ?? null)
+        : null,
     })),
     offsets,
     // Who has committed nothing may begin at either end: how far it is behind is not known.
