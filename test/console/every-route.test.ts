@@ -181,8 +181,11 @@ describe('every route', () => {
     await broker.addRule({ user: 'ada', operations: 'read', group: 'joined' })
     const nearly = { topic: 'secre-topic', group: 'secre-group', queue: 'secre-queue' }
     const assertNothingShown = async (requests: readonly Request[]) => {
-      for (const request of requests.filter(({ key }) => !/openapi|session/.test(key)))
-        assert.doesNotMatch((await send(ada, request)).text, /secret|dlq\.jobs/, `${request.method} ${request.url}`)
+      for (const request of requests.filter(({ key }) => !/openapi|session/.test(key))) {
+        // A refused retry names the dead-letter topic of the user's own queue, for the ACL that is missing.
+        const hidden = request.key.endsWith('/retry') ? /secret/ : /secret|dlq\.jobs/
+        assert.doesNotMatch((await send(ada, request)).text, hidden, `${request.method} ${request.url}`)
+      }
     }
     await assertNothingShown([own, mixed, { ...own, group: 'joined' }, nearly].flatMap(requestsFor))
     // Describe on the cluster adds the nodes, and no topic. Only the metrics are the same for all who may read them.

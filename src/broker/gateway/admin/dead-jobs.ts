@@ -68,6 +68,9 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
     const message = `The group ${groupId} has no errors.deadletterqueue.topic.name, so its dead jobs are only counted.`
     return { error: 'INVALID_CONFIG', message } as const
   }
+  const hidden = refusalOf(context, topicRules.describe, name)
+  if (hidden !== null)
+    return { ...hidden, message: "Not authorised for the queue's dead-letter topic; that needs READ on it." }
   const found = topicFor(context, topicRules.read, { name })
   if (found.error !== 'NONE') return found
   const { topic } = found
