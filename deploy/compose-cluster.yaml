@@ -26,6 +26,8 @@ services:
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 1
+      # The console may read records and change things without a login: its port is published on this machine only.
+      TIDELOG_HTTP_WRITES: any
       KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092
       KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092
     volumes: ["data-1:/var/lib/tidelog"]

@@ -13,6 +13,8 @@ services:
     environment:
       TIDELOG_INSECURE_LISTEN: "true"
       TIDELOG_HTTP_NAMES: tidelog
+      # The console may read records and change things without a login: its port is published on this machine only.
+      TIDELOG_HTTP_WRITES: any
       KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092
       KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog:19092
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT

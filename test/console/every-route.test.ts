@@ -147,7 +147,7 @@ describe('every route', () => {
 
   it('shows a user who may see one topic nothing of the others, not even that they exist', async () => {
     await using broker = await startBroker({ http: true })
-    const member = await join(broker, 'joined', { 'own-topic': [0], 'secret-topic': [0] })
+    await using _member = await join(broker, 'joined', { 'own-topic': [0], 'secret-topic': [0] })
     for (const [name, password] of Object.entries(users)) await broker.addUser(name, password)
     const ada = apiAt(portOf(broker.http), basic('ada', users.ada))
     const own = await populate(broker, 'own')
@@ -191,7 +191,6 @@ describe('every route', () => {
     // Describe on the cluster adds the nodes, and no topic. Only the metrics are the same for all who may read them.
     await broker.addRule({ user: 'ada', operations: 'describe', cluster: true })
     await assertNothingShown(requestsFor(own).filter(request => !isWrite(request) && request.url !== '/metrics'))
-    await member.client.close()
   })
 
   it('refuses a foreign Host; and changes and records to a foreign page, and off loopback without a login', async () => {

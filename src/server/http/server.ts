@@ -541,7 +541,7 @@ const tooManyGreeting = 'closed a connection: too many TLS handshakes are in pro
 
 const clientOf = ({ remoteAddress = '', remotePort = 0 }: Socket) => `${remoteAddress} ${remotePort}`
 
-const healthPaths: ReadonlySet<string> = new Set(['/livez', '/readyz', '/readyz/replicas'])
+export const healthPaths: ReadonlySet<string> = new Set(['/livez', '/readyz', '/readyz/replicas'])
 
 const tooMany = problem(
   'TOO_MANY',
