@@ -4,7 +4,7 @@
  *     node bench/table.ts [quick] [PARTS...] [--release DIR] [--write] [--rounds 5] [--minutes N] [--no-kafka]
  *
  * Parts, all by default: java, kafkajs, group, fetch, cold, java-3, kafkajs-3, large-3, group-3, tls, diskless, queues. They take about 18 minutes.
- * `--release` names an installed checkout of c701309. `--write` puts each part into the page as soon as it is measured, and keeps the rows of the
+ * `--release` names an installed checkout of c701309. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
  * other parts. `--minutes` skips the parts that would end later. `quick` only checks that the parts work, with one tiny round.
  *
  * Needs Linux, kcat, a C compiler and librdkafka (Debian: gcc, librdkafka-dev), Java 17 and Maven, and versitygw for `diskless`. Without `perf`,
@@ -21,7 +21,7 @@ import { whyNoKafka } from './systems/brokers.ts'
 import { columns, Figures } from './table/figures.ts'
 import { writeBlock } from './table/page.ts'
 import { type Part, parts } from './table/parts.ts'
-import { report } from './table/report.ts'
+import { headline, report } from './table/report.ts'
 import { type Results, readResults, writeResults } from './table/results.ts'
 
 const { values, positionals } = parseArgs({
@@ -60,7 +60,7 @@ async function main(): Promise<number> {
     console.error(`no such part: ${unknown.join(', ')}; there are ${parts.map(({ name }) => name).join(', ')}`)
     return 2
   }
-  const measured = `${describeMachine().replace('\n', '; ')}; ${size.rounds} rounds`
+  const measured = `${describeMachine().replace('\n', '; ')}; rounds: ${size.rounds}`
   console.log(measured)
   if (noKafka !== null) console.log(`no Apache Kafka: ${noKafka}`)
   const results: Results = new Map()
@@ -85,7 +85,11 @@ async function main(): Promise<number> {
 function write(results: Results): void {
   const all = new Map([...readResults(), ...results])
   writeResults(all)
-  writeBlock('table', report(readResults()))
+  // Rounded as in the file, so that a later run leaves these rows as they are.
+  const stored = readResults()
+  writeBlock('table', report(stored))
+  const short = headline(stored)
+  if (short !== null) writeBlock('headline', short, 'README.md')
 }
 
 /** Null where it failed. */

@@ -1,11 +1,10 @@
-/** Rewrites a generated block of docs/benchmarks.md. */
+/** Rewrites a generated block of a Markdown file. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../../test/support/source.ts'
 
-const page = join(root, 'docs', 'benchmarks.md')
-
-export function writeBlock(name: string, text: string): void {
+export function writeBlock(name: string, text: string, path = 'docs/benchmarks.md'): void {
+  const page = join(root, path)
   const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
   const old = readFileSync(page, 'utf8')
   const [from, to] = [old.indexOf(open), old.indexOf(close)]

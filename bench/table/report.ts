@@ -52,12 +52,38 @@ const counts = ['system calls', 'socket sends', 'context switches', 'KB allocate
 
 /** What was not measured is left out. */
 export function report(results: Results): string {
-  const figures = new Figures()
-  for (const result of results.values()) figures.add(result.figures)
+  const figures = allFigures(results)
   const runs = [...Map.groupBy(results, ([, { measured }]) => measured)].map(
     ([measured, parts]) => `- ${parts.map(([name]) => `\`${name}\``).join(', ')}: ${measured}`,
   )
   return [figuresTable(figures), ...countsTable(figures), `Measured:\n\n${runs.join('\n')}`].join('\n\n')
+}
+
+/** For the README. Null until one of its loads was measured beside Kafka. */
+export function headline(results: Results): string | null {
+  const figures = allFigures(results)
+  const loads = [
+    [javaProducer, 'Java producer at 20 MB/s with a consumer'],
+    [singleRecords, 'kafkajs, 2,000 single records a second'],
+  ] as const
+  const cells = loads.flatMap(([load, name]) =>
+    sizes.flatMap(nodes => {
+      const row = cpuRow(load, nodes)
+      const ratio = figures.ratio([row, tidelog], [row, kafka])
+      if (ratio === null) return []
+      const both = [tidelog, kafka].map(
+        column => `${inDigits(figures.median([row, column]) as number)} ${load.unit.cpu}`,
+      )
+      return [[`${name}, ${nodes === 1 ? 'one broker' : 'three brokers'}`, ...both, `${inDigits(ratio)} ×`]]
+    }),
+  )
+  return cells.length === 0 ? null : tableOf(['', 'tidelog', 'Apache Kafka', 'ratio'], cells)
+}
+
+function allFigures(results: Results): Figures {
+  const figures = new Figures()
+  for (const result of results.values()) figures.add(result.figures)
+  return figures
 }
 
 function figuresTable(figures: Figures): string {
