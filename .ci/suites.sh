@@ -76,7 +76,7 @@ record() {
 # simulators and the conformance programs get no second look: what they find once is there.
 again() {
   local name=$1 tests
-  case $name in unit | store | packages | clients | operations) ;; *) return 1 ;; esac
+  case $name in unit | store | packages | clients | console | operations) ;; *) return 1 ;; esac
   mapfile -t tests < <(node_modules/.bin/node scripts/failures.ts --tests "$said/$name")
   [ ${#tests[@]} -ge 1 ] && [ ${#tests[@]} -le 3 ] || return 1
   printf '\n=== %s, once more: %s\n' "$name" "${tests[*]}"
@@ -87,7 +87,7 @@ again() {
 # The Debian package of each program or header that tests need. A test skips itself without its tool, so a tool that cannot
 # be installed fails the run here.
 declare -A packages=(
-  [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2
+  [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2
   [/usr/include/stdlib.h]=libc6-dev [/usr/include/librdkafka/rdkafka.h]=librdkafka-dev [/usr/include/jansson.h]=libjansson-dev
 )
 
