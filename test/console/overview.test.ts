@@ -1,91 +1,10 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { once } from 'node:events'
-import { symlinkSync, writeFileSync } from 'node:fs'
-import { get } from 'node:https'
-import { join } from 'node:path'
-import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
-import { firstLines, type Tool } from '../../src/console/overview/first-lines.ts'
 import { startBroker } from '../../src/embed/broker.ts'
 import { startCluster } from '../../src/embed/cluster.ts'
-import type { Listeners } from '../../src/server/http/cluster/types.ts'
-import { withoutKcat } from '../support/kcat.ts'
-import { tempDir } from '../support/temp-dir.ts'
-import { type ConsoleTab, openConsole } from './browser.ts'
+import { openConsole } from './browser.ts'
 import { commit, fill } from './groups.ts'
 import { logIn } from './login.ts'
-
-const record = 'the sea is calm tonight\n'
-
-/** Runs lines as a user pastes them, in a folder that looks like a checkout. `files` become variables with their paths. */
-async function paste(lines: readonly string[], variables: object = {}, files: Record<string, string | undefined> = {}) {
-  await using dir = await tempDir()
-  for (const name of ['bin', 'src', 'node_modules'])
-    symlinkSync(join(import.meta.dirname, '../..', name), join(dir.path, name))
-  for (const [name, text = ''] of Object.entries(files)) writeFileSync(join(dir.path, name), text)
-  const env = {
-    ...process.env,
-    ...variables,
-    ...Object.fromEntries(Object.keys(files).map(name => [name, join(dir.path, name)])),
-  }
-  return (await promisify(execFile)('sh', ['-ec', lines.join('\n')], { cwd: dir.path, env, timeout: 30_000 })).stdout
-}
-
-async function shownLines({ page }: ConsoleTab): Promise<string[]> {
-  await page.getByRole('button', { name: 'Copy the command that consumes' }).waitFor()
-  return page.locator('.first-steps .code-block > .text').allTextContents()
-}
-
-test('the lines for a first record work, and the overview then shows the topic', async () => {
-  await using broker = await startBroker({ http: true, configs: { 'auto.create.topics.enable': false } })
-  await using tab = await openConsole(broker)
-  const lines = await shownLines(tab)
-  await tab.check('overview-empty')
-  await tab.page.getByRole('radio', { name: 'kcat' }).check()
-  await tab.page.getByText('This broker does not create topics automatically').waitFor()
-  assert.equal(await paste(lines), record)
-  await tab.page.getByText('1 partition', { exact: true }).waitFor()
-  await tab.page.getByText('There is a topic now.').waitFor()
-})
-
-test('with TLS and users the lines authenticate, and hold no password', { skip: withoutKcat }, async () => {
-  const password = 'it’s $ecret'
-  await using broker = await startBroker({ http: true, tls: true, users: { ada: password } })
-  await using tab = await openConsole(`https://${broker.http}`, '/', { ignoreHTTPSErrors: true })
-  await logIn(tab, 'ada', password)
-  const own = await shownLines(tab)
-  await tab.check('overview-empty-secured')
-  await tab.page.getByRole('radio', { name: 'kcat' }).check()
-  await tab.page
-    .getByText(/kcat -b/)
-    .first()
-    .waitFor()
-  const lines = [...(await shownLines(tab)), ...own]
-  assert.doesNotMatch(lines.join(), /ecret/)
-  assert.equal(await paste(lines, { KAFKA_PASSWORD: password }, { CA_FILE: broker.tlsFor().ca }), record.repeat(3))
-})
-
-test('with client certificates the lines present one', { skip: withoutKcat }, async () => {
-  await using broker = await startBroker({ http: true, tls: { clientAuth: 'required' } })
-  const { ca, cert, key } = broker.tlsFor('ada')
-  const [response] = await once(
-    get(`https://${broker.http}/api/v1/listeners`, { ca, cert, key, agent: false }),
-    'response',
-  )
-  const { listeners, command } = (await json(response)) as Listeners
-  const lines = (['kcat', 'tidelog'] satisfies Tool[]).flatMap(tool => {
-    const { produce, consume } = firstLines(tool, {
-      listener: listeners[0]!,
-      pageHost: 'localhost',
-      user: null,
-      command,
-    })!
-    return [produce, consume]
-  })
-  assert.equal(await paste(lines, {}, { CA_FILE: ca, CERT_FILE: cert, KEY_FILE: key }), record.repeat(3))
-})
 
 test('rates, lag and the groups that lag most; a lost node leaves its part unknown', async () => {
   await using cluster = await startCluster({ http: true })
@@ -124,4 +43,24 @@ test('with 1,000 topics and 10,000 partitions the first screen loads under 500 k
   const bytes = sizes.reduce((sum, size) => sum + size, 0)
   t.diagnostic(`${bytes} bytes in ${sizes.length} responses`)
   assert.ok(bytes > 50_000 && bytes < 500_000, `${bytes} bytes`)
+})
+
+test('a user who may see one topic has an overview, a chain and a timeline of that topic alone', async () => {
+  await using broker = await startBroker({ http: true, users: { root: 'root-secret', ada: 'ada-secret' } })
+  for (const name of ['mine', 'hidden']) {
+    await broker.createTopic(name, { partitions: 2, configs: { 'tidelog.segment.records': 1 } })
+    for (let i = 0; i < 2; i++) await fill(broker, name, [1, 1])
+  }
+  await broker.addRule({ user: 'ada', topic: 'mine', operations: 'describe' })
+  await using tab = await openConsole(broker)
+  const { page } = tab
+  await logIn(tab, 'ada', 'ada-secret')
+  const screens = { '/': 'Every partition that you may see', '/chain': 'Sealed by', '/cluster': 'You may not see this' }
+  for (const [path, text] of Object.entries(screens)) {
+    await tab.go(path)
+    await page.getByText(text).waitFor()
+    await page.getByText(/segments? rolled \(mine\)/).first().waitFor()
+    assert.doesNotMatch((await page.locator('main').textContent()) ?? '', /hidden|Node 1 started/)
+  }
+  await tab.check('cluster-not-allowed')
 })

@@ -58,8 +58,8 @@ export function TopicChain({ topic }: { readonly topic?: string }) {
               <SearchBox label="Filter topics" value={match} onChange={q => setQuery({ q, after: null })} />
             )}
             {partition !== '' && (
-              <Button small icon="close" label="Show all partitions" onClick={() => setQuery({ partition: null })}>
-                Partition <Text value={partition} max={12} />
+              <Button small icon="close"  onClick={() => setQuery({ partition: null })}>
+                <span class="sr-only">Show all, not only </span>Partition <Text value={partition} max={12} />
               </Button>
             )}
             <span class="push" />
