@@ -59,7 +59,10 @@ test('a user who may see one topic has an overview, a chain and a timeline of th
   for (const [path, text] of Object.entries(screens)) {
     await tab.go(path)
     await page.getByText(text).waitFor()
-    await page.getByText(/segments? rolled \(mine\)/).first().waitFor()
+    await page
+      .getByText(/segments? rolled \(mine\)/)
+      .first()
+      .waitFor()
     assert.doesNotMatch((await page.locator('main').textContent()) ?? '', /hidden|Node 1 started/)
   }
   await tab.check('cluster-not-allowed')

@@ -80,7 +80,7 @@ try {
   // Playwright itself writes only PNG and JPEG, which are too large or too blurred at this size.
   const browser = await tab.page.context().newCDPSession(tab.page)
   const clip = { x: 0, y: 0, ...screen.viewport, scale: screen.deviceScaleFactor }
-  const { data } = await browser.send('Page.captureScreenshot', { format: 'webp', quality: 90, clip })
+  const { data } = await browser.send('Page.captureScreenshot', { format: 'webp', quality: 85, clip })
   const picture = Buffer.from(data, 'base64')
   assert.ok(
     picture.length < bytesMax,

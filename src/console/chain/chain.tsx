@@ -58,7 +58,7 @@ export function TopicChain({ topic }: { readonly topic?: string }) {
               <SearchBox label="Filter topics" value={match} onChange={q => setQuery({ q, after: null })} />
             )}
             {partition !== '' && (
-              <Button small icon="close"  onClick={() => setQuery({ partition: null })}>
+              <Button small icon="close" onClick={() => setQuery({ partition: null })}>
                 <span class="sr-only">Show all, not only </span>Partition <Text value={partition} max={12} />
               </Button>
             )}

@@ -2,8 +2,6 @@
  * Partitions as rows of segments: width by bytes, colour by writer. Each topic has its own scale. The picture is one stop of the Tab key,
  * and the arrow keys move through it.
  */
-// biome-ignore-all lint/a11y/useSemanticElements: rows have cells of any number and width, which a table cannot lay out
-// biome-ignore-all lint/a11y/useFocusableInteractive: the grid keeps the focus, and names its active cell
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ChainPartition, ChainSegment } from '../../server/http/cluster/types.ts'
 import { bytes, count, dateTime, plural } from '../core/format.ts'
@@ -62,7 +60,8 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
 
   return (
     <div class="chain">
-      <div
+      <table
+        // biome-ignore lint/a11y/noNoninteractiveElementToInteractiveRole: ARIA in HTML allows this role on a table
         role="grid"
         aria-label="Segments of each partition, the oldest first"
         aria-activedescendant={activeId}
@@ -75,19 +74,15 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
           const scale = Math.max(...ofTopic.map(shownBytes), 1)
           const hasOlder = ofTopic.some(({ older }) => older.segments > 0)
           return (
-            <div
-              key={topic}
-              role="rowgroup"
-              style={{ '--segments': Math.max(...ofTopic.map(one => one.segments.length)) }}
-            >
+            <tbody key={topic} style={{ '--segments': Math.max(...ofTopic.map(one => one.segments.length)) }}>
               {namesTopics && (
-                <div role="row">
-                  <div role="rowheader" class="chain-name">
+                <tr>
+                  <th scope="rowgroup" class="chain-name">
                     <a href={href(['topics', topic, 'chain'])} tabIndex={-1}>
                       <Text value={topic} clip />
                     </a>
-                  </div>
-                </div>
+                  </th>
+                </tr>
               )}
               {ofTopic.map(one => (
                 <Row
@@ -96,10 +91,10 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
                   {...{ scale, hasOlder, isUp, prefix, activeKey, setActiveKey }}
                 />
               ))}
-            </div>
+            </tbody>
           )
         })}
-      </div>
+      </table>
       {partition && segment && activeId && <Details anchorId={activeId} {...{ partition, segment, isUp }} />}
     </div>
   )
@@ -120,13 +115,13 @@ function Row({ partition, scale, hasOlder, isUp, prefix, activeKey, setActiveKey
   const lacksReplicas = inSyncReplicas.length < replicationFactor && segments.at(-1)?.place !== 'store'
   const isSizeKnown = segments.every(segment => segment.bytes !== null)
   return (
-    <div role="row" class="chain-row">
-      <div role="rowheader" class="chain-number">
+    <tr class={classes('chain-row', hasOlder && 'has-older')}>
+      <th scope="row" class="chain-number">
         <span class="sr-only">Partition </span>
         {partition.partition}
-      </div>
+      </th>
       {hasOlder && (
-        <div role="gridcell" class="chain-older">
+        <td class="chain-older">
           {older.segments > 0 && (
             <a
               href={tableOf(partition)}
@@ -137,42 +132,39 @@ function Row({ partition, scale, hasOlder, isUp, prefix, activeKey, setActiveKey
               <span class="sr-only"> older segments</span>
             </a>
           )}
-        </div>
+        </td>
       )}
-      <div class="chain-track">
-        {segments.map(segment => {
-          const key = keyOf(partition, segment)
-          return (
-            <div
-              key={key}
-              id={`${prefix}${key}`}
-              role="gridcell"
-              aria-label={segmentText(partition, segment)}
-              class={classes(
-                'segment',
-                isOrphan(partition, segment) ? 'orphan' : segment.state,
-                `in-${segment.place}`,
-                wasRecovered(segment) && 'recovered',
-                key === activeKey && 'active',
-              )}
-              style={{ '--color': nodeColor(segment.writer), '--share': (segment.bytes ?? 0) / scale }}
-              onPointerEnter={() => setActiveKey(key)}
-              onPointerLeave={event => event.pointerType === 'mouse' && setActiveKey(null)}
-            >
-              <span class="segment-bar" aria-hidden="true">
-                <span>{segment.writer}</span>
-                {segment.place !== 'disk' && <Icon name="cloud" />}
-              </span>
-              <span class="segment-replicas">
-                {segment.replicas.map(id => (
-                  <i key={id} class={isUp(id) ? undefined : 'down'} style={{ '--color': nodeColor(id) }} />
-                ))}
-              </span>
-            </div>
-          )
-        })}
-      </div>
-      <div role="gridcell" class="chain-size">
+      {segments.map(segment => {
+        const key = keyOf(partition, segment)
+        return (
+          <td
+            key={key}
+            id={`${prefix}${key}`}
+            aria-label={segmentText(partition, segment)}
+            class={classes(
+              'segment',
+              isOrphan(partition, segment) ? 'orphan' : segment.state,
+              `in-${segment.place}`,
+              wasRecovered(segment) && 'recovered',
+              key === activeKey && 'active',
+            )}
+            style={{ '--color': nodeColor(segment.writer), '--share': (segment.bytes ?? 0) / scale }}
+            onPointerEnter={() => setActiveKey(key)}
+            onPointerLeave={event => event.pointerType === 'mouse' && setActiveKey(null)}
+          >
+            <span class="segment-bar" aria-hidden="true">
+              <span>{segment.writer}</span>
+              {segment.place !== 'disk' && <Icon name="cloud" />}
+            </span>
+            <span class="segment-replicas">
+              {segment.replicas.map(id => (
+                <i key={id} class={isUp(id) ? undefined : 'down'} style={{ '--color': nodeColor(id) }} />
+              ))}
+            </span>
+          </td>
+        )
+      })}
+      <td class="chain-size">
         {!isSizeKnown && '≥ '}
         {bytes(older.bytes + shownBytes(partition))}
         {leader === null ? (
@@ -184,8 +176,8 @@ function Row({ partition, scale, hasOlder, isUp, prefix, activeKey, setActiveKey
             </span>
           )
         )}
-      </div>
-    </div>
+      </td>
+    </tr>
   )
 }
 
@@ -252,7 +244,7 @@ export function Key({ hasStore }: { readonly hasStore: boolean }) {
       <span>{sample('sealed')}Sealed</span>
       <span>{sample('open')}Open</span>
       <span>{sample('sealed recovered')}Sealed by a failover</span>
-      {hasStore && <span>{sample('sealed in-store')}In the object store only</span>}
+      {hasStore && <span>{sample('sealed in-store')}Kept in the object store</span>}
       <span class="of-replicas">
         <span class="segment-replicas">
           <i />

@@ -123,7 +123,10 @@ function DrainDialog({ node: { id, leads }, onClose }: { readonly node: ClusterN
         Node {id} hands the {plural(leads, 'partition')} that it writes to other nodes, and they copy its replicas.
         Clients keep working.
       </p>
-      <p class="muted">You can cancel the drain at any time. The node stays in the cluster until you remove it. After its first drain, a cluster cannot be downgraded to release c701309.</p>
+      <p class="muted">
+        You can cancel the drain at any time. The node stays in the cluster until you remove it. After its first drain,
+        a cluster cannot be downgraded to release c701309.
+      </p>
     </ConfirmDialog>
   )
 }
