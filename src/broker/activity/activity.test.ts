@@ -55,8 +55,10 @@ test('any node tells the rates and the lag of all; an idle cluster does no work 
   t.mock.restoreAll()
   const idle = (await historyAt(world, 2)).points.at(-1)
   assert.deepEqual([idle?.recordsIn, idle?.lag, (await activityAt3())?.recordsInPerSecond], [0, 20, 0])
+  const writtenMs = world.time.nowMs()
   await world.append('k', 'after the pause')
   await intoNextSlot(world)
+  assert.equal((await activityAt3())?.lastWriteMs, writtenMs)
   assert.equal((await historyAt(world, 2)).points.at(-1)?.lag, 21)
 
   cluster.refusesCalls = true

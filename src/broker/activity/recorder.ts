@@ -63,7 +63,7 @@ export class Recorder {
     const topics = topicIds.map(id => {
       const topic = this.#parts.engine.topicById(id)
       if (topic === undefined) return { ...noTraffic, lastWriteMs: -1 }
-      return { ...this.#meters.current(topic), lastWriteMs: this.#meters.writtenAtMs(topic) ?? this.#newestMs(topic) }
+      return { ...this.#meters.current(topic), lastWriteMs: this.#lastWriteMs(topic) }
     })
     return { topics }
   }
@@ -125,6 +125,13 @@ export class Recorder {
   #current(selected: ReadonlySet<TopicId> | null) {
     const topics = this.#parts.engine.topics().filter(({ id, internal }) => selected?.has(id) ?? !internal)
     return sumTraffic(topics.map(topic => this.#meters.current(topic)))
+  }
+
+  /** The newest timestamp is exact, unless the producer chose another time. What this node observed may be a slot late. */
+  #lastWriteMs(topic: Topic): number {
+    const newestMs = this.#newestMs(topic)
+    const observedMs = this.#meters.writtenAtMs(topic) ?? newestMs
+    return observedMs - newestMs > slotMs ? observedMs : Math.min(newestMs, observedMs)
   }
 
   /** The newest timestamp in the partitions that this node leads; -1 without one. Producers choose it, so it may lie in the future. */
