@@ -50,6 +50,8 @@ test('a file that cannot be produced gives no record, and a message with the cau
     ['PK\x03\x04\x14\0', /^Line 1 has a zero byte/],
     ['\ufefftopic,partition,offset,timestamp\r\n', /CSV export/],
     [`${good}\n${good.slice(0, -5)}`, /^Line 2 is not JSON/],
+    [`# my records\n${good}`, /^Line 1 is not JSON/],
+    [JSON.stringify([JSON.parse(good)], null, 2), /^Line 1 is not JSON/],
     [good.slice(0, -2), /^Line 1 is not JSON/],
     [`${good}\n${exported({ value: { a: 1 } })}`, /^Line 2 has a value that is not a string/],
     [`${good}\n${exported({ vaule: 'a' })}`, /^Line 2 has the field "vaule"/],

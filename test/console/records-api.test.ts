@@ -1,5 +1,6 @@
 /** The routes that read records, on real brokers; every response is held against the OpenAPI description. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { PageRecord, RecordsPage } from '../../src/broker/gateway/browse/types.ts'
@@ -11,6 +12,8 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Api, apiAt, basic } from '../support/openapi.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -230,6 +233,25 @@ test('a diskless topic is read from the object store after its disk is lost', as
   await broker.wipe()
   const api = apiAt(portOf(broker.http))
   assert.deepEqual((await walk(api, 'limit=120')).map(textOf), numbered(350).reverse())
+  assert.deepEqual((await page(api, `timeMs=${timestampMs + 123}&limit=1`)).records.map(textOf), ['v123'])
+})
+
+test('pages and seeks cross from the disk into tiered storage', async () => {
+  await using dir = await tempDir()
+  await using broker = await Tidelog.start({
+    ...{ dataDir: join(dir.path, 'data'), httpPort: 0, flags: ['--store', join(dir.path, 'store')] },
+    set: { 'log.retention.check.interval.ms': 100, 'tidelog.store.metadata.ms': 100, 'log.segment.delete.delay.ms': 0 },
+  })
+  await using client = await KafkaClient.connect(broker.port)
+  const api = apiAt(broker.httpPort)
+  const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': 1, 'tidelog.segment.records': 100 }
+  await client.createTopic('t', 1, configs)
+  const timestampMs = Date.now() - 1_000
+  const records = numbered(250).map((value, i) => ({ value, timestampMs: timestampMs + i }))
+  for (let at = 0; at < records.length; at += 50) await client.produce('t', 0, buildBatch(records.slice(at, at + 50)))
+  const places = async () => (await api('GET', '/api/v1/topics/t/segments')).text.match(/"place":"store"/g)?.length
+  await eventually(30_000, 'two segments only in the store', async () => ((await places()) ?? 0) >= 2)
+  assert.deepEqual((await walk(api, 'limit=70')).map(textOf), numbered(250).reverse())
   assert.deepEqual((await page(api, `timeMs=${timestampMs + 123}&limit=1`)).records.map(textOf), ['v123'])
 })
 

@@ -206,3 +206,21 @@ test('a record and a file are produced, arrive live, and an export can be produc
   }
   assert.deepEqual(await recordsOf('copy'), await recordsOf('notes'))
 })
+
+test('the live view passes over a burst and says so, and keeps its records when the node goes away', async () => {
+  await using broker = await startBroker({ http: true })
+  await broker.createTopic('busy')
+  await using tab = await openConsole(broker, '/topics/busy/records')
+  const { page } = tab
+  await button(page, 'Live').click()
+  await page.getByText('Waiting for the first record').waitFor()
+  await broker.produce(
+    'busy',
+    Array.from({ length: 1_000 }, (_, i) => ({ value: `number ${i}` })),
+  )
+  await firstRowHas(page, 'number 999')
+  await page.getByText('900 came too fast to show').waitFor()
+  await broker.close()
+  await page.getByRole('alert').getByText('The node does not respond').first().waitFor()
+  assert.equal(await rowsOf(page).count(), 100)
+})

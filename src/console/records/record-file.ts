@@ -28,7 +28,10 @@ export interface RecordFile {
 
 class FileProblem extends Error {}
 
-/** Without a format, the first line decides between lines and records. */
+/** Enough for a first record that a tool has spread over lines. */
+const headLines = 12
+
+/** Without a format, the first lines decide between lines and records. */
 export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): RecordFile {
   let format = chosen ?? 'lines'
   try {
@@ -39,7 +42,8 @@ export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): Re
     if (/^"?topic"?[,;]"?partition"?[,;]"?offset"?[,;]/.test(first.text) && chosen !== 'lines') {
       throw new FileProblem('This is a CSV export, which does not keep every byte. Export the records as JSON lines.')
     }
-    if (chosen === null && /^\s*\{/.test(first.text) && isExported(first.text)) format = 'records'
+    const head = lines.filled.slice(0, headLines).map(({ text }) => text)
+    if (chosen === null && isExported(head.join())) format = 'records'
     return { format, problem: null, ...(format === 'lines' ? valuesOf(lines) : recordsOf(lines)) }
   } catch (error) {
     if (!(error instanceof FileProblem)) throw error
@@ -124,7 +128,7 @@ const fieldNames = [
   ...['topic', 'offset', 'transaction', 'end', 'problem'],
 ]
 
-/** By its text alone, so that an export with a broken first line gets a message and does not become values. */
+/** By its text alone, so that an export that was edited or wrapped in an array gets a message and does not become values. */
 const isExported = (line: string) =>
   ['topic', 'partition', 'offset'].every(name => line.includes(`"${name}"`)) &&
   /"(?:value|valueBase64|problem)"/.test(line)
