@@ -39,6 +39,7 @@ test('a text is found in any case, in binary values and as JSON escapes it, but 
   assert.deepEqual(found('müller', { fields: ['key'] }), [0])
   assert.deepEqual(found('.*'), [5])
   assert.deepEqual(found('^mü.+r$', { isPattern: true }), [0])
+  assert.deepEqual(found('mü.+r', { isPattern: true }), [0, 2, 3])
   const [{ match } = { match: null }] = previews([{ value: `${'é'.repeat(9_000)}needle!` }], searching('NEEDLE'))
   assert.deepEqual(match, { field: 'value', before: `…${'é'.repeat(40)}`, text: 'needle', after: '!' })
 })

@@ -81,8 +81,10 @@ function patternFinder({ text, matchesCase }: Search): Finder | string {
     throw error
   }
   if (pattern.programSize() > instructionsMax) return tooComplex
+  // Without anchors and word boundaries, what matches in a field also matches in its batch, and one long match is faster than many.
+  const seesEdges = /[$^]|\\[AzbB]/.test(text)
   return {
-    mayBeIn: () => true,
+    mayBeIn: records => seesEdges || pattern.test(records.toString()),
     isIn: field => pattern.test(field.toString()),
     excerpt(field) {
       if (field.length > locatedBytesMax) return unlocated
