@@ -12,6 +12,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Api, apiAt, basic } from '../support/openapi.ts'
+import { quick } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
@@ -240,7 +241,7 @@ test('pages and seeks cross from the disk into tiered storage', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({
     ...{ dataDir: join(dir.path, 'data'), httpPort: 0, flags: ['--store', join(dir.path, 'store')] },
-    set: { 'log.retention.check.interval.ms': 100, 'tidelog.store.metadata.ms': 100, 'log.segment.delete.delay.ms': 0 },
+    set: { ...quick, 'log.segment.delete.delay.ms': 0 },
   })
   await using client = await KafkaClient.connect(broker.port)
   const api = apiAt(broker.httpPort)
