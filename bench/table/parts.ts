@@ -38,9 +38,9 @@ const ordinary = {
 export const parts: readonly Part[] = [
   { name: 'java', nodes: 1, seconds: 140, measure: ordinary.java },
   { name: 'kafkajs', nodes: 1, seconds: 90, measure: ordinary.kafkajs },
+  { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
   { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },
   { name: 'fetch', nodes: 1, seconds: 60, measure: measureFetches },
-  { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
   { name: 'java-3', nodes: 3, seconds: 160, measure: ordinary.java },
   { name: 'kafkajs-3', nodes: 3, seconds: 95, measure: ordinary.kafkajs },
   { name: 'large-3', nodes: 3, seconds: 70, measure: run => measureLarge(run.deployments, run) },

@@ -151,4 +151,41 @@ describe('an accepted socket inside TLS', () => {
       server.close()
     }
   })
+
+  it('reports the records of one read as one event, without waiting for the room to fill, and goes on behind a full room', async () => {
+    const { certificate: cert, key } = issueAuthority({
+      name: 'here',
+      fromMs: Date.now() - 60_000,
+      toMs: Date.now() + 60_000,
+    })
+    const server = tls.createServer({ cert, key })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const client = tls.connect({
+      port: (server.address() as net.AddressInfo).port,
+      host: '127.0.0.1',
+      rejectUnauthorized: false,
+    })
+    const [socket] = (await once(server, 'secureConnection')) as [net.Socket]
+    try {
+      const own = Buffer.alloc(3000)
+      const rooms = [own]
+      shareReadsOfTls(socket, () => rooms.pop() ?? null)
+      const events: [isInRoom: boolean, text: string][] = []
+      socket.on('data', (chunk: Buffer) => events.push([chunk.buffer === own.buffer, chunk.toString()]))
+      // Each write is then several records in one segment.
+      client.setMaxSendFragment(512)
+      client.write('a'.repeat(2000))
+      await once(socket, 'data')
+      client.end(`${'b'.repeat(1000)}ccc`)
+      await once(socket, 'end')
+      assert.deepEqual(events, [
+        [true, 'a'.repeat(2000)],
+        [true, 'b'.repeat(1000)],
+        [false, 'ccc'],
+      ])
+    } finally {
+      for (const one of [client, socket]) one.destroy()
+      server.close()
+    }
+  })
 })

@@ -7,6 +7,7 @@
  * the accepted socket is left as it is: it works the same, and costs more.
  */
 import { connect, type OnReadOpts, Socket } from 'node:net'
+import { setImmediate } from '../real-time.ts'
 import type { Address } from './address.ts'
 
 /** What the kernel has for us is often more than a buffer of Node's (64 KiB) takes. */
@@ -54,10 +55,50 @@ export function shareReadsOfTls(socket: Socket, room: () => Buffer | null): void
   const isKnown = current !== undefined && onRead !== undefined && next !== undefined
   // What has come already stands in the stream, before what is read now.
   if (!isKnown || typeof handle?.useUserBuffer !== 'function' || socket.readableLength > 0) return
-  const { buffer, callback } = sharedReads(room, () => socket)
-  const first = typeof buffer === 'function' ? buffer() : buffer
+  const { buffer, callback } = gatheredReads(room, socket)
+  const first = buffer()
   Object.assign(socket, { [current]: first, [onRead]: callback, [next]: buffer })
   handle.useUserBuffer(first)
+}
+
+/**
+ * Pieces that are decrypted into a room become one `data` event, when the room is full or at the end of the event loop's turn. A room is part of
+ * one frame, so no request waits for that.
+ */
+function gatheredReads(room: () => Buffer | null, socket: Socket) {
+  shared ??= Buffer.allocUnsafeSlow(sharedBytes)
+  const others = shared
+  let offered: Buffer | null = null
+  let [reported, filled] = [0, 0]
+  let isDue = false
+  const report = () => {
+    if (offered === null || reported === filled || socket.destroyed) return
+    const bytes = offered.subarray(reported, filled)
+    reported = filled
+    socket.emit('data', bytes)
+  }
+  const reportLate = () => {
+    isDue = false
+    report()
+  }
+  return {
+    buffer(): Buffer {
+      if (offered !== null && filled < offered.length) return offered.subarray(filled)
+      offered = room()
+      reported = filled = 0
+      return offered ?? others
+    },
+    callback(count: number): boolean {
+      filled += count
+      if (offered === null) socket.emit('data', others.subarray(0, count))
+      else if (filled === offered.length) report()
+      else if (!isDue) {
+        isDue = true
+        setImmediate(reportLate)
+      }
+      return true
+    },
+  }
 }
 
 /** The same for a connection that this process makes. */
