@@ -396,7 +396,7 @@ describe('the HTTP door', () => {
 
     it('who wants to change something, or sends a body', async () => {
       const refused = async (method: string, body?: string, headers: Record<string, string> = {}) => {
-        const answer = await ask(port, '/api/v1/topics', { method, headers, ...(body === undefined ? {} : { body }) })
+        const answer = await ask(port, '/api/v1/groups', { method, headers, ...(body === undefined ? {} : { body }) })
         return [answer.status, JSON.parse(answer.text).code]
       }
       assert.deepEqual(await refused('POST', '{"__proto__":{"polluted":1}}'), [405, 'METHOD_NOT_ALLOWED'])
@@ -476,7 +476,7 @@ describe('the HTTP door', () => {
       const { status, text, headers } = await ask(port, path, { method: 'HEAD' })
       assert.deepEqual([status, text, Number(headers['content-length']) > 0], [200, '', true], path)
     }
-    const { status, headers } = await ask(port, '/api/v1/topics', { method: 'OPTIONS' })
+    const { status, headers } = await ask(port, '/api/v1/groups', { method: 'OPTIONS' })
     assert.deepEqual([status, headers.allow], [204, 'GET, HEAD, OPTIONS'])
   })
 

@@ -151,7 +151,7 @@ describe('HTTP', () => {
     const preflight = await fetch(`http://${broker.http}/api/v1/topics/strict/records`, { method: 'OPTIONS' })
     assert.deepEqual(
       [preflight.headers.get('allow'), preflight.headers.has('access-control-allow-origin')],
-      ['POST, OPTIONS', false],
+      ['GET, HEAD, POST, OPTIONS', false],
     )
     assert.equal(await countOf(broker, 'strict'), 0)
   })
