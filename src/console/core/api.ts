@@ -49,7 +49,7 @@ export function apiPath(segments: readonly (string | number)[], query: Query = {
 }
 
 /** Relative to the page, so that it works behind a proxy's path prefix. */
-export const apiUrl = (path: string): string => `api/v1/${path}`
+const apiUrl = (path: string): string => `api/v1/${path}`
 
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   // A node may hang in the middle of a response, which would end the polling.

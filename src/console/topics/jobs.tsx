@@ -89,7 +89,7 @@ export function DeadTab({ group }: { readonly group: GroupDetails }) {
     <>
       <div class="toolbar">
         <span class="muted">
-          Dead jobs that were not retried. Their letters are in{' '}
+          Dead jobs that were not retried. They are stored in{' '}
           <a href={href(['topics', deadLetterTopic])}>
             <Text value={deadLetterTopic} />
           </a>

@@ -1,4 +1,4 @@
-/** Figures over time: a chart with axes, and a sparkline for a table's row. Both say in words what they show. */
+/** A chart of figures over time. It also says in words what it shows. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { byteRate, bytes, clockTime, compact } from '../core/format.ts'
@@ -171,25 +171,4 @@ function summaryOf(values: Values, format: (value: number | null) => string): st
   const now = values.at(-1) ?? null
   const range = `lowest ${format(Math.min(...known))}, highest ${format(Math.max(...known))}`
   return `now ${now === null ? 'not known' : format(now)}, ${range}`
-}
-
-export function Sparkline(props: Series & Pick<ChartProps, 'format'>) {
-  const { label, values, color = 'var(--series-1)', format = compact } = props
-  const top = Math.max(...values.map(value => value ?? 0)) || 1
-  const steps = values.map((value, index) => {
-    if (value === null) return ''
-    const [x, y] = [(index / Math.max(values.length - 1, 1)) * 100, 22 - (value / top) * 20]
-    return `${values[index - 1] == null ? 'M' : 'L'}${x.toFixed(1)} ${y.toFixed(1)}`
-  })
-  return (
-    <svg
-      class="sparkline"
-      viewBox="0 0 100 24"
-      preserveAspectRatio="none"
-      role="img"
-      aria-label={`${label}: ${summaryOf(values, format)}`}
-    >
-      <path d={steps.join('')} style={{ stroke: color }} />
-    </svg>
-  )
 }

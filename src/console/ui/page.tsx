@@ -1,6 +1,6 @@
 /** The parts that screens are laid out with: page, tabs, cards, figures and lists of facts. */
 import type { ComponentChildren } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import { visible } from '../core/visible-text.ts'
 import type { Tone } from './badge.tsx'
 import { Icon } from './icon.tsx'
@@ -59,8 +59,14 @@ export interface Tab {
 
 /** Tabs are links, so that each has a URL. */
 export function Tabs(props: { readonly label: string; readonly tabs: readonly Tab[]; readonly current: string }) {
+  const nav = useRef<HTMLElement>(null)
+  // On a narrow screen, the current tab may be beyond the edge.
+  useEffect(() => {
+    const current = nav.current?.querySelector<HTMLElement>('[aria-current]')
+    if (current) nav.current?.scrollTo(current.offsetLeft - nav.current.clientWidth / 2, 0)
+  }, [props.current])
   return (
-    <nav class="tabs" aria-label={props.label}>
+    <nav ref={nav} class="tabs" aria-label={props.label}>
       {props.tabs.map(({ id, label, href }) => (
         <a key={id} href={href} aria-current={id === props.current ? 'page' : undefined}>
           {label}
