@@ -95,7 +95,7 @@ async function ask<A extends Api>(
 /** A change is judged by current metadata: another node may just have acknowledged one that contradicts it. */
 export async function refuseStale({ parts }: RequestContext): Promise<Refused | null> {
   if (await parts.storage.catchUp()) return null
-  return { error: 'NOT_CONTROLLER', message: 'No majority of the nodes responds. Nothing was changed.' }
+  return { error: 'REQUEST_TIMED_OUT', message: 'No majority of the nodes responds. Nothing was changed.' }
 }
 
 export function topicFor(context: RequestContext, rule: AccessRule, seen: SeenTopic): Done<{ readonly topic: Topic }> {
