@@ -24,7 +24,9 @@ export interface CommitPaceSettings {
 export function commitPaceSettings(intervalMs: number): CommitPaceSettings | undefined {
   if (intervalMs === 0) return undefined
   const periodMs = 100
-  return { intervalMs, periodMs, recordsMin: 150, groupsMin: (1.25 * periodMs) / intervalMs, bytesMax: 512 << 10 }
+  // Also somewhat fewer groups than the interval allows: the node still saves messages and ticks.
+  const groupsMin = periodMs / intervalMs / 2
+  return { intervalMs, periodMs, recordsMin: 150, groupsMin, bytesMax: 512 << 10 }
 }
 
 /** One period in so many has no waits. */
