@@ -38,6 +38,6 @@ it('a broker that cannot have it says why in one line, which is no warning', { s
   // Under a file no folder can be made.
   const env = { XDG_CACHE_HOME: join(import.meta.filename, 'cache'), CACHE_DIRECTORY: '' }
   await using tidelog = await Tidelog.start({ dataDir: dir.path, env })
-  await tidelog.logs(/"level":"info".*checksums are computed without the add-on, with more CPU: ENOTDIR/)
+  await tidelog.logs(/"level":"info".*native add-ons in use: .*not in use: .*checksums \(ENOTDIR/)
   assert.deepEqual(await tidelog.stop(), { code: 0, signal: null })
 })
