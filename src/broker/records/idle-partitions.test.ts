@@ -227,7 +227,7 @@ async function atRest(hasSession: boolean) {
     (await fetch(positions, limits)).responses.flatMap(one => one.partitions.map(errorIn)).filter(one => one !== 'NONE')
   for (let i = 0; i < 2; i++) assert.deepEqual(await errors(), [])
   assert.ok(topic.partitions.every(({ listeners }) => listeners === 1))
-  return { ...broker, topic, errors }
+  return { ...broker, topic, positions, errors }
 }
 
 for (const hasSession of [true, false]) {
@@ -240,6 +240,13 @@ for (const hasSession of [true, false]) {
     assert.deepEqual(await errors(), ['OFFSET_NOT_AVAILABLE'])
     for (const partition of topic.partitions) partition.leader = otherNode
     assert.deepEqual(await errors(), Array(10).fill('NOT_LEADER_OR_FOLLOWER'))
+  })
+
+  test(`${who} that names another offset or epoch for an idle partition is told what is wrong with it`, async () => {
+    const { positions, errors } = await atRest(hasSession)
+    positions[2]!.fetchOffset = 9
+    positions[4]!.currentLeaderEpoch = 9
+    assert.deepEqual(await errors(), ['OFFSET_OUT_OF_RANGE', 'UNKNOWN_LEADER_EPOCH'])
   })
 
   test(`${who} is not told the ends of idle partitions by a node whose lease ended while it waited`, async () => {
