@@ -68,6 +68,12 @@ export function peekRope(rope: Rope, from: number, to: number): Buffer {
   return flattenRope(sliceRope(rope, from, to))
 }
 
+/** A buffer that begins with so many bytes of the rope. A view of exactly those would cost more than reading them. */
+export function startingWith(rope: Rope, bytes: number): Buffer {
+  const first = rope.chunks[0]
+  return first !== undefined && first.length >= bytes ? first : peekRope(rope, 0, bytes)
+}
+
 /** Overwrites bytes in place, across chunk borders where need be. */
 export function writeIntoRope(rope: Rope, at: number, bytes: Uint8Array): void {
   invariant(at >= 0 && at + bytes.length <= rope.length, 'a stamp lies inside its rope')

@@ -10,8 +10,7 @@
  * A flexible body has header 2 (request) and 1 (response). The one exception is the response of ApiVersions, which has header
  * 0 in every version: a client that guessed the version wrong must still be able to read it.
  */
-import type { Rope } from '../base/rope.ts'
-import { peekRope } from '../base/rope.ts'
+import { type Rope, startingWith } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import type { WireReader } from './reader.ts'
 import type { WireWriter } from './writer.ts'
@@ -36,8 +35,7 @@ export const requestPrefixBytes = 8
 /** Who asks for what: all that may be read of a request whose API or version is not known. */
 export function peekRequest(frame: Rope): RequestPrefix {
   if (frame.length < requestPrefixBytes) throw new ProtocolError('a request is shorter than its header')
-  const first = frame.chunks[0] as Buffer
-  const prefix = first.length >= requestPrefixBytes ? first : peekRope(frame, 0, requestPrefixBytes)
+  const prefix = startingWith(frame, requestPrefixBytes)
   return {
     apiKey: prefix.readInt16BE(0),
     apiVersion: prefix.readInt16BE(2),

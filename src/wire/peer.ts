@@ -10,7 +10,7 @@
  */
 import { holdMemory } from '../base/buffer-pool.ts'
 import { crc32cOfStretch } from '../base/crc32c.ts'
-import { crc32cOfRope, emptyRope, flattenRope, peekRope, type Rope, sliceRope } from '../base/rope.ts'
+import { crc32cOfRope, emptyRope, flattenRope, peekRope, type Rope, sliceRope, startingWith } from '../base/rope.ts'
 import { type ArrivedFrame, frameLengthBytes } from './frame.ts'
 import { ProtocolError } from './protocol-error.ts'
 import {
@@ -131,12 +131,6 @@ const noPreamble = Buffer.alloc(headFrom)
 function sumOfStart(start: Buffer): number {
   const first = crc32cOfStretch(start, frameLengthBytes, frameLengthBytes + checksumAt)
   return crc32cOfStretch(start, headFrom, start.length, first)
-}
-
-/** A buffer that begins with so many bytes of the rope. A view of exactly those would cost more than reading them. */
-function startingWith(rope: Rope, bytes: number): Buffer {
-  const [first] = rope.chunks
-  return first !== undefined && first.length >= bytes ? first : peekRope(rope, 0, bytes)
 }
 
 function finished(start: Buffer, frame: PeerFrame, checksum: number): PeerFrame {

@@ -6,7 +6,7 @@
  * Layout: https://kafka.apache.org/documentation/#recordbatch
  */
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
-import { crc32cOfRope, peekRope, type Rope, writeIntoRope } from '../base/rope.ts'
+import { crc32cOfRope, type Rope, startingWith, writeIntoRope } from '../base/rope.ts'
 import { type Codec, codecs } from '../io/compute.ts'
 
 /** What a record without a timestamp has in its place. */
@@ -76,9 +76,7 @@ export function readBatchHeader(buffer: Buffer, at = 0): BatchHeader {
 
 /** Reads the header at the start of a rope; null when fewer than 61 bytes are there. */
 export function readBatchHeaderOfRope(rope: Rope): BatchHeader | null {
-  if (rope.length < batchHeaderBytes) return null
-  const first = rope.chunks[0] as Buffer
-  return readBatchHeader(first.length >= batchHeaderBytes ? first : peekRope(rope, 0, batchHeaderBytes))
+  return rope.length < batchHeaderBytes ? null : readBatchHeader(startingWith(rope, batchHeaderBytes))
 }
 
 /** Gives a batch its place in the log: the two fields that its checksum leaves out. */

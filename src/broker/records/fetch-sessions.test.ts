@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { noTopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
-import { type FetchPartition, FetchSessions, partitionsByKey } from './fetch-sessions.ts'
+import { FetchSessions, partitionsByKey } from './fetch-sessions.ts'
+import type { FetchPartition } from './idle-partitions.ts'
 
 function wanted(partition: number, fetchOffset = 0): FetchPartition {
   return {

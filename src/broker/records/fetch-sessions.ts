@@ -13,8 +13,6 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type FetchPartition, IdlePartitions } from './idle-partitions.ts'
 import { RepeatedFetches } from './repeated-fetches.ts'
 
-export type { FetchPartition }
-
 export interface FetchSession {
   readonly id: number
   readonly principal: string

@@ -8,7 +8,7 @@ import type { Rope } from '../../base/rope.ts'
 import type { Acks, AppendOutcome, PartitionStore } from '../../engine/api/storage.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import type { Found } from '../records/fetch-read.ts'
-import type { FetchPartition } from '../records/fetch-sessions.ts'
+import type { FetchPartition } from '../records/idle-partitions.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
 
