@@ -8,6 +8,7 @@ import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant-list.ts'
 import { copyMutated } from '../../single/mutants.ts'
 import { disklessMutants } from './diskless.ts'
+import { idlePartitionMutants } from './idle-partitions.ts'
 import { joinMutants } from './joins.ts'
 import { leavingMutants } from './leaving.ts'
 import { queueMutants } from './queues.ts'
@@ -282,6 +283,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...zoneMutants,
   ...leavingMutants,
   ...queueMutants,
+  ...idlePartitionMutants,
 ]
 
 /** Runs seeds until one finds the bug; null when none does. */

@@ -4,6 +4,7 @@ import { anyFault, crash, part, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
 import { disklessScenarios } from './diskless.ts'
+import { idlePartitions } from './idle-partitions.ts'
 import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
 import { lossScenarios } from './losses.ts'
@@ -95,6 +96,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...zoneScenarios,
   ...leavingScenarios,
   ...queueScenarios,
+  idlePartitions,
 ]
 
 /** So many troubles, with some peace between them. */
