@@ -56,15 +56,16 @@ int main(int argc, char **argv) {
 
   for (int partition = 0; now_ms() < until_ms && (records_max < 0 || sent < records_max);
        partition = (partition + 1) % partitions) {
-    for (int i = 0; i < chunk_records; i++) {
+    int count = records_max >= 0 && records_max - sent < chunk_records ? (int)(records_max - sent) : chunk_records;
+    for (int i = 0; i < count; i++) {
       memset(&chunk[i], 0, sizeof(chunk[i]));
       chunk[i].payload = value;
       chunk[i].len = bytes;
     }
-    int taken = rd_kafka_produce_batch(topic, partition, 0, chunk, chunk_records);
+    int taken = rd_kafka_produce_batch(topic, partition, 0, chunk, count);
     sent += taken;
     /* A full queue: wait for acknowledgements. */
-    rd_kafka_poll(producer, taken < chunk_records ? 5 : 0);
+    rd_kafka_poll(producer, taken < count ? 5 : 0);
   }
   rd_kafka_flush(producer, 60000);
   last_ms = now_ms();
