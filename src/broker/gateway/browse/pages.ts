@@ -16,7 +16,7 @@ import { type Place, placesOf, readsAtOnce, type Selection } from './selection.t
 import type { PageGap, PageRecord, RecordsPage } from './types.ts'
 
 /** The cursor of so many fits a URL. */
-export const pagePartitionsMax = 1_000
+const pagePartitionsMax = 1_000
 
 /** After this time a page ends with what it has. */
 const pageMs = 250

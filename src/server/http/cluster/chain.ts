@@ -5,9 +5,10 @@ import { placeOf } from '../../../engine/api/segment-place.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { HttpProblem } from '../problem.ts'
+import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
-import { parametersOf, selectTopics, wholeNumber } from './selection.ts'
+import { selectTopics } from './selection.ts'
 import type { Chain, ChainPartition, ChainSegment } from './types.ts'
 
 export const chainBounds = { limit: 24, limitMax: 200, segments: 40, segmentsMax: 1_000, pageSegmentsMax: 10_000 }
@@ -18,10 +19,10 @@ interface Row {
 }
 
 export async function describeChain(seen: Seen, { query }: ReadCall): Promise<Chain> {
-  const asked = parametersOf(query, ['topic', 'partition', 'match', 'limit', 'segments', 'after'])
-  const limit = wholeNumber('limit', asked.limit ?? String(chainBounds.limit), 1, chainBounds.limitMax)
-  const segments = wholeNumber('segments', asked.segments ?? String(chainBounds.segments), 1, chainBounds.segmentsMax)
-  const index = asked.partition === undefined ? null : wholeNumber('partition', asked.partition, 0, 2 ** 31 - 1)
+  const asked = parametersIn(query, ['topic', 'partition', 'match', 'limit', 'segments', 'after'])
+  const limit = integerIn(asked.limit ?? String(chainBounds.limit), 'limit', 1, chainBounds.limitMax)
+  const segments = integerIn(asked.segments ?? String(chainBounds.segments), 'segments', 1, chainBounds.segmentsMax)
+  const index = asked.partition === undefined ? null : integerIn(asked.partition, 'partition', 0, 2 ** 31 - 1)
   const match = asked.match?.toLowerCase() ?? ''
   const rows = selectTopics(seen, asked.topic)
     .filter(({ name }) => name.toLowerCase().includes(match))

@@ -1,7 +1,7 @@
 /** The OpenAPI description of the routes in `routes.ts`. */
 import { chainEventKinds } from '../../../broker/activity/chain-events.ts'
 import { nodeEventKinds } from '../../../broker/activity/node-events.ts'
-import { nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
+import { finding, nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
 import {
   array,
   boolean,
@@ -30,7 +30,7 @@ import type {
   Timeline,
 } from './types.ts'
 
-const findings = array(object({ code: string('docs/http.md lists the codes.'), message: string() }))
+const findings = array(finding)
 const rates = named(
   'Rates',
   object({ recordsIn: number(), bytesIn: number(), bytesOut: number() }),

@@ -4,16 +4,16 @@ import { nodeFactsApi } from '../../../broker/activity/messages.ts'
 import { changeNode } from '../../../broker/admin/node-departures.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
+import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
 import { objectIn } from '../writes/fields.ts'
 import { type Reply, refusedReply, type WriteCall } from '../writes/route.ts'
 import { ratesOf } from './overview.ts'
-import { parametersOf, wholeNumber } from './selection.ts'
 import type { DrainChange, Nodes } from './types.ts'
 
 export async function describeNodes({ broker, engine }: Seen, { query }: ReadCall): Promise<Nodes> {
-  parametersOf(query, [])
+  parametersIn(query, [])
   const replies = await broker().activity.askAll(nodeFactsApi, {})
   const nodes = Array.from(replies, ([id, reply]) => {
     if (reply === null) return { id, facts: null }
@@ -33,7 +33,7 @@ const refusals: Partial<Readonly<Record<KafkaErrorName, readonly [ProblemCode, h
 
 export async function changeDrain(action: 'drain' | 'undrain', { gateway, params, body }: WriteCall): Promise<Reply> {
   objectIn(body ?? {}, 'the body', [])
-  const nodeId = wholeNumber('the node id', params['id'] ?? '', 0, 2 ** 31 - 1) as NodeId
+  const nodeId = integerIn(params['id'] ?? '', 'the node id', 0, 2 ** 31 - 1) as NodeId
   const result = await gateway.withContext(action, context => changeNode(context, { nodeId, action }))
   const { error } = result
   if (error === 'NONE') {

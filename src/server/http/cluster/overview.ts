@@ -9,16 +9,17 @@ import type { Topic, Traffic } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { viewCluster, viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { packageFolder } from '../../../platform/version.ts'
+import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
-import { maySeeCluster, parametersOf, selectTopics } from './selection.ts'
+import { maySeeCluster, selectTopics } from './selection.ts'
 import type { Health, History, Listeners, Rates } from './types.ts'
 
 /** So many topics and partitions may be named in the messages. */
 const namedMax = 3
 
 export async function describeHealth(seen: Seen, { query }: ReadCall): Promise<Health> {
-  parametersOf(query, [])
+  parametersIn(query, [])
   const { see, engine } = seen
   const own = selectTopics(seen, undefined)
   const counts = { topics: own.length, partitions: own.reduce((sum, { partitions }) => sum + partitions.length, 0) }
@@ -64,7 +65,7 @@ async function problemsOfTopics(engine: Engine, topics: readonly Topic[]): Promi
 }
 
 export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<History> {
-  const { topic } = parametersOf(query, ['topic'])
+  const { topic } = parametersIn(query, ['topic'])
   const topics = selectTopics(seen, topic)
   const [engine, gateway] = [seen.engine(), seen.gateway()]
   // The totals include deleted topics, of which ACLs may have hidden some.
@@ -92,7 +93,7 @@ export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<
 }
 
 export async function describeListeners({ clientSettings }: Seen, { query }: ReadCall): Promise<Listeners> {
-  parametersOf(query, [])
+  parametersIn(query, [])
   const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
   return { command, createsTopics: false, listeners: [], ...clientSettings?.() }
 }

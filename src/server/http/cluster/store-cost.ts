@@ -3,9 +3,9 @@ import type { TopicId } from '../../../base/ids.ts'
 import { storeUseApi } from '../../../broker/activity/messages.ts'
 import { amazonsReplicationPrices, type Load, monthlyCost } from '../../../config/monthly-cost.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
+import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import { breathe, type Seen } from '../subject.ts'
-import { parametersOf } from './selection.ts'
 import type { StoreCost } from './types.ts'
 
 export const costliestMax = 10
@@ -15,7 +15,7 @@ type RequestRates = Record<keyof Load['requestsPerSecond'], number>
 const noRequests = (): RequestRates => ({ put: 0, get: 0, list: 0 })
 
 export async function describeStoreCost({ broker, engine, see }: Seen, { query }: ReadCall): Promise<StoreCost> {
-  parametersOf(query, [])
+  parametersIn(query, [])
   const { archive } = engine()
   if (archive === null) return { cost: null }
   const replies = await broker().activity.askAll(storeUseApi, {})

@@ -3,9 +3,10 @@ import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-eve
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
 import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
 import { inTurns } from '../../../io/steps.ts'
+import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
-import { maySeeCluster, parametersOf, selectTopics } from './selection.ts'
+import { maySeeCluster, selectTopics } from './selection.ts'
 import type { Timeline, TimelineEvent } from './types.ts'
 
 /** Of each kind, so that frequent rolls do not push a failover out. */
@@ -14,7 +15,7 @@ export const eventsOfKindMax = 30
 const leaseMsMax = 10_000
 
 export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise<Timeline> {
-  const { topic } = parametersOf(query, ['topic'])
+  const { topic } = parametersIn(query, ['topic'])
   const { metadata } = seen.engine().node
   const topics = selectTopics(seen, topic).flatMap(({ id }) => metadata.topics.get(id) ?? [])
   const [seals, ofNodes] = await Promise.all([

@@ -8,9 +8,10 @@ import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
 import { exportFormats, type ScanOutput, type Search } from '../../../io/record-scan.ts'
 import { exportHead } from '../../../wire/record-export.ts'
 import { HttpProblem } from '../problem.ts'
+import { choiceIn, integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type ReadRoute, type ReadRoutes, Streamed } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
-import { choiceIn, parametersIn, selectionIn, selectionParameters, wholeNumberIn } from './query.ts'
+import { placeMax, selectionIn, selectionParameters } from './query.ts'
 import { Turns } from './turns.ts'
 
 export const pageLimit = { byDefault: 50, max: 500 }
@@ -38,7 +39,7 @@ export const reads: ReadRoutes = {
 async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {
   const given = parametersIn(query, [...selectionParameters, 'limit'])
   const selection = selectionIn(params.name, given)
-  const limit = wholeNumberIn(given['limit'] ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
+  const limit = integerIn(given.limit ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
   const { page } = await inTurn(seen, async gateway => {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
     return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit })
@@ -63,8 +64,8 @@ async function downloadField(seen: Seen, call: ReadCall, field: 'key' | 'value')
 
 async function recordAt(seen: Seen, { params, query, signal }: ReadCall, output: ScanOutput) {
   parametersIn(query, [])
-  const partition = wholeNumberIn(params['partition'], 'the partition')
-  const offset = wholeNumberIn(params['offset'], 'the offset')
+  const partition = integerIn(params['partition'], 'the partition')
+  const offset = integerIn(params['offset'], 'the offset', 0, placeMax)
   const found = await inTurn(seen, gateway =>
     readOne(gateway, { topic: params.name, partition, offset }, output, signal()),
   )
@@ -75,7 +76,7 @@ async function recordAt(seen: Seen, { params, query, signal }: ReadCall, output:
 async function exportRecords(seen: Seen, { params, query, signal }: ReadCall): Promise<Streamed> {
   const given = parametersIn(query, [...selectionParameters, 'format'])
   const selection = selectionIn(params.name, given)
-  const format = choiceIn(given['format'], 'format', exportFormats)
+  const format = choiceIn(given.format, 'format', exportFormats)
   const steps = await inTurn(seen, async gateway => {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
     return refusal ?? beginExport(gateway, selection, format, signal())

@@ -1,6 +1,6 @@
 /** The OpenAPI description of the routes that a node has without the console: health, metrics, topics, groups, nodes and queues. */
 import { acknowledgementTypes } from '../../../broker/queues/api.ts'
-import { bytes, nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
+import { bytes, finding, groupMembers, nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
 import {
   anything,
   array,
@@ -19,7 +19,6 @@ import {
 
 const nodeIds = array(integer())
 const unknownCount = nullable(integer())
-const finding = named('Finding', object({ code: string('docs/http.md lists the codes.'), message: string() }))
 const reasons = array(
   object({ code: string() }, { message: string('Left out for clients that have not authenticated.') }),
 )
@@ -86,15 +85,7 @@ const group = object(
   {
     ...groupHead,
     protocol: string(),
-    members: array(
-      object({
-        id: string(),
-        instanceId: nullable(string()),
-        clientId: string(),
-        clientHost: string(),
-        assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
-      }),
-    ),
+    members: groupMembers,
     offsets: array(
       object({
         topic: string(),

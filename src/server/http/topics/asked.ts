@@ -3,30 +3,12 @@ import type { Target } from '../../../broker/gateway/admin/types.ts'
 import type { Done } from '../../../broker/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { Query } from '../paging.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
-import { numberIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
+import { choiceIn, integerIn } from '../query.ts'
+import { numberIn, textIn, wrongField } from '../writes/fields.ts'
 
 export const partitionsMax = 10_000
 export const targetNames = ['earliest', 'latest', 'time', 'offset', 'shift'] as const
-
-export function queryIn<Name extends string>(query: Query, known: readonly Name[]): Partial<Record<Name, string>> {
-  const given = objectIn(query, 'the query', known)
-  for (const name of known) if (Array.isArray(given[name])) throw wrongField(name, 'is given more than once')
-  return given as Partial<Record<Name, string>>
-}
-
-export function choiceIn<T extends string>(text: string | undefined, name: string, choices: readonly T[]): T {
-  const choice = text === undefined ? choices[0] : choices.find(one => one === text)
-  if (choice === undefined) throw wrongField(name, `must be one of ${choices.join(', ')}`)
-  return choice
-}
-
-export function integerIn(text: string | undefined, name: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
-  const number = /^-?\d{1,16}$/.test(text ?? '') ? Number(text) : Number.NaN
-  if (number >= min && number <= max) return number
-  throw wrongField(name, `must be a whole number from ${min} to ${max}`)
-}
 
 export interface Window {
   readonly skip: number

@@ -1,6 +1,6 @@
 /** The OpenAPI description of the routes for topics, groups and queues. */
 import type * as T from '../../../broker/gateway/admin/types.ts'
-import { nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
+import { groupMembers, nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
 import {
   array,
   boolean,
@@ -183,15 +183,7 @@ const groupDetails: Schema<T.GroupDetails> = object({
   type: groupType,
   state: string(),
   protocol: string(),
-  members: array(
-    object({
-      id: string(),
-      instanceId: nullable(string()),
-      clientId: string(),
-      clientHost: string(),
-      assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
-    }),
-  ),
+  members: groupMembers,
   topics: array(object({ topic: string(), positions: array(position), jobs, problem: nullable(string()), ...lag })),
   jobs,
   leftOut: integer('Positions after the first 10,000.'),

@@ -14,21 +14,12 @@ import { changeConfigs, describeConfigs } from '../../../broker/gateway/admin/to
 import type { ConfigChange, Cut, Move } from '../../../broker/gateway/admin/types.ts'
 import type { Done, Door } from '../../../broker/gateway/gateway.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall, ReadRoutes } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
 import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
 import type { Reply, WriteCall, WriteRoutes } from '../writes/route.ts'
-import {
-  indexesIn,
-  integerIn,
-  partitionsMax,
-  queryIn,
-  resultOf,
-  targetIn,
-  targetNames,
-  textOrNullIn,
-  wholeIn,
-} from './asked.ts'
+import { indexesIn, partitionsMax, resultOf, targetIn, targetNames, textOrNullIn, wholeIn } from './asked.ts'
 import { describeGroup, describeTopic, lagPartsOf, listGroups, listPartitions, listTopics } from './summaries.ts'
 
 const rule: OpenRule = { open: 'the ACLs of each topic and group are checked' }
@@ -72,20 +63,20 @@ function carryOut<T extends object>(gateway: Door, work: (context: RequestContex
 }
 
 function showTrim(seen: Seen, call: ReadCall) {
-  const query = queryIn(call.query, ['to', 'value', 'partitions'])
+  const query = parametersIn(call.query, ['to', 'value', 'partitions'])
   const wanted = { target: targetIn(query, trimTargets), indexes: indexesIn(query.partitions) }
   return carryOut(seen.gateway(), context => previewTrim(context, call.params.name, wanted))
 }
 
 function showReset(seen: Seen, call: ReadCall) {
-  const query = queryIn(call.query, ['to', 'value', 'topic', 'partitions'])
+  const query = parametersIn(call.query, ['to', 'value', 'topic', 'partitions'])
   const asked = { target: targetIn(query, targetNames), topic: query.topic, indexes: indexesIn(query.partitions) }
   if (asked.indexes !== undefined && asked.topic === undefined) throw wrongField('partitions', 'needs a topic')
   return carryOut(seen.gateway(), context => previewReset(context, lagPartsOf(seen), call.params.name, asked))
 }
 
 function showDead(seen: Seen, call: ReadCall) {
-  const { limit = '50', after } = queryIn(call.query, ['limit', 'after'])
+  const { limit = '50', after } = parametersIn(call.query, ['limit', 'after'])
   const place = after === undefined ? undefined : /^(\d{1,9})-(\d{1,15})$/.exec(after)
   if (place === null) throw wrongField('after', 'must be the `next` of the previous page')
   const resumeAt = place === undefined ? null : { partition: Number(place[1]), offset: Number(place[2]) }

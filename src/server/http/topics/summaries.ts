@@ -18,8 +18,9 @@ import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import type { Query } from '../paging.ts'
 import { HttpProblem } from '../problem.ts'
+import { choiceIn, flagIn, parametersIn } from '../query.ts'
 import { breathe, type Seen } from '../subject.ts'
-import { choiceIn, queryIn, resultOf, windowIn, within } from './asked.ts'
+import { resultOf, windowIn, within } from './asked.ts'
 
 export const topicOrders = bothWays([
   'name',
@@ -44,9 +45,9 @@ export function lagPartsOf(seen: Seen): LagParts {
 }
 
 export async function listTopics(seen: Seen, given: Query): Promise<TopicSummaries> {
-  const query = queryIn(given, ['contains', 'internal', 'sort', 'skip', 'limit'])
+  const query = parametersIn(given, ['contains', 'internal', 'sort', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', topicOrders)]
-  const withInternal = choiceIn(query.internal, 'internal', ['false', 'true']) === 'true'
+  const withInternal = flagIn(query.internal, 'internal')
   const matches = matcherOf(query.contains)
   const all = seen
     .see()
@@ -77,7 +78,7 @@ export async function describeTopic(seen: Seen, name: string): Promise<TopicDeta
 }
 
 export async function listPartitions(seen: Seen, name: string, query: Query): Promise<PartitionSummaries> {
-  const window = windowIn(queryIn(query, ['skip', 'limit']))
+  const window = windowIn(parametersIn(query, ['skip', 'limit']))
   const { partitions, settings, replicationFactor } = await topicOf(seen, name)
   const page = within(partitions, window)
   const extents = await extentsOf(lagPartsOf(seen), page)
@@ -89,7 +90,7 @@ export async function listPartitions(seen: Seen, name: string, query: Query): Pr
 }
 
 export async function listGroups(seen: Seen, given: Query): Promise<GroupSummaries> {
-  const query = queryIn(given, ['contains', 'kind', 'topic', 'sort', 'skip', 'limit'])
+  const query = parametersIn(given, ['contains', 'kind', 'topic', 'sort', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', groupOrders)]
   const kind = choiceIn(query.kind, 'kind', groupKinds)
   const matches = matcherOf(query.contains)
