@@ -3,10 +3,11 @@ import { test } from 'node:test'
 import { startBroker } from '../../src/embed/broker.ts'
 import { startCluster } from '../../src/embed/cluster.ts'
 import { type ConsoleTab, openConsole } from './browser.ts'
+import { portOf } from './groups.ts'
 
 const card = ({ page }: ConsoleTab, id: number) => page.getByRole('region', { name: `Node ${id}`, exact: true })
 
-test('a drain asks first, is refused with its reason, shows its end, and can be cancelled', async () => {
+test('a drain asks first, says why it cannot work, shows its end, and can be cancelled', async () => {
   await using cluster = await startCluster({ http: true, racks: ['<img src=x>', 'b', 'c'] })
   await cluster.createTopic('orders', { partitions: 6 })
   await cluster.broker(1).produce('orders', [{ value: 'one' }])
@@ -18,13 +19,20 @@ test('a drain asks first, is refused with its reason, shows its end, and can be 
     .waitFor()
   assert.equal(await page.getByText('Controller', { exact: true }).count(), 1)
 
+  await page.getByText('Counts of partitions include internal topics').waitFor()
+  await page.getByRole('button', { name: 'Add a node' }).click()
+  await page.getByText('tidelog start --join').waitFor()
+  await tab.check('cluster-add')
+  await page.keyboard.press('Escape')
+
   await page.getByRole('button', { name: 'Drain node 3' }).click()
   const confirm = page.getByRole('dialog').getByRole('button', { name: 'Drain node' })
-  await confirm.click()
   await page
     .getByRole('alert')
     .getByText(/only 2 nodes are left for the replicas of orders/)
     .waitFor()
+  assert.ok(await confirm.isDisabled())
+  assert.doesNotMatch((await page.getByRole('dialog').textContent()) ?? '', /c701309/)
   await tab.check('cluster-drain-refused')
 
   await cluster.add()
@@ -52,12 +60,16 @@ test('a node that goes away is shown as down with what it lacks; so is the node 
   await page.getByRole('heading', { name: 'Degraded' }).waitFor()
   await page.getByText(/^0 of 3 partitions have all their replicas/).waitFor()
   await page.getByText('Node 3 went down').waitFor()
+  await card(tab, 3).getByText('tidelog cluster remove 3 --dead').waitFor()
+  assert.match((await card(tab, 3).textContent()) ?? '', /Replicas–/)
   await tab.check('cluster-degraded')
   await cluster.restart(3)
   await page.getByRole('heading', { name: 'Healthy' }).waitFor()
   await cluster.kill(1)
   await page.getByText(/This node has not responded since/).waitFor()
   await card(tab, 2).waitFor()
+  const other = await page.getByRole('alert').getByRole('link', { name: 'Node 2' }).getAttribute('href')
+  assert.match(other ?? '', new RegExp(`^http://[^/]+:${portOf(cluster.broker(2).http)}/#/cluster$`))
 })
 
 test('a stateless cluster shows its store and what that costs', async () => {

@@ -46,6 +46,8 @@ test('the lines for a first record work, and the overview then shows the topic',
   assert.equal(await paste(lines), record)
   await tab.page.getByText('1 partition', { exact: true }).waitFor()
   await tab.page.getByText('There is a topic now.').waitFor()
+  await tab.page.getByRole('link', { name: 'See its records' }).click()
+  assert.equal(tab.path, '/topics/hello/records')
 })
 
 test('with TLS and users the lines authenticate, and hold no password', { skip: withoutKcat }, async () => {

@@ -73,8 +73,16 @@ test('a hidden tab asks for nothing, and catches up when it is shown', async () 
   page.on('request', request => request.url().includes('/api/') && asked.push(request.url()))
   await page.clock.runFor(120_000)
   assert.deepEqual(asked, [])
+  await page.clock.pauseAt('2100-01-01T12:00:00Z')
   await setHidden(false)
   await topicLink(tab, 'meanwhile').waitFor()
+  assert.match(asked.join(), /summaries\/topics\S*recent=true/)
+
+  // A node that hangs: the banner comes before the requests time out, and has the time of the last response.
+  await page.route('**/api/**', () => {})
+  await page.clock.runFor(13_000)
+  const banner = (await page.getByText(/^This node has not responded since/).textContent()) ?? ''
+  assert.match(banner, /since 12:00:00/)
 })
 
 test('a node that goes away leaves its data under a banner, which goes when a node is back', async () => {
@@ -108,7 +116,11 @@ test("the console works below a proxy's path prefix", async () => {
   const proxy = createServer((asked, response) => {
     const { url = '', method, headers } = asked
     if (!url.startsWith('/tidelog/')) outside.push(url)
-    const forwarded = request(`http://${broker.http}${url.replace('/tidelog', '')}`, { method, headers, agent: false })
+    const forwarded = request(`http://${broker.http}${url.replace(/^\/tidelog\/?/, '/')}`, {
+      method,
+      headers,
+      agent: false,
+    })
     forwarded.on('response', answer => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers)))
     asked.pipe(forwarded.on('error', () => response.destroy()))
   })
@@ -121,6 +133,11 @@ test("the console works below a proxy's path prefix", async () => {
     await tab.page.keyboard.press('Enter')
     await heading(tab, 'tides')
     assert.deepEqual(outside, [])
+    const hint = tab.page.getByText('end the address with a slash')
+    assert.ok(await hint.isHidden())
+    await tab.page.route(`http://127.0.0.1:${port}/console/**`, route => route.abort())
+    await tab.page.goto(`http://127.0.0.1:${port}/tidelog`)
+    await hint.waitFor()
   } finally {
     proxy.close().closeAllConnections()
   }

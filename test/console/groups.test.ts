@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Page } from 'playwright-core'
+import type { Offset } from '../../src/base/ids.ts'
 import { startBroker } from '../../src/index.ts'
 import { openConsole } from './browser.ts'
 import { commit, fill, join, queueWithDead } from './groups.ts'
@@ -55,6 +56,18 @@ test('a group shows its positions and members, and is reset as previewed once th
   await page.getByText('skip 240 records').waitFor()
   await dialogButton(page, 'Move 4 positions').click()
   await stat(page, 'Lag', '590')
+  await broker.engine.topicByName('orders')?.partitions[0]?.deleteRecords(450 as Offset)
+  await stat(page, 'Lag', '440')
+  await page.getByRole('link', { name: 'Positions' }).click()
+  await page.getByText('Up to 150 records left the log before the group read them.').waitFor()
+  await tab.check('group-missed')
+
+  await commit(broker, '..', 'orders', [470])
+  await tab.go('/groups/..')
+  await stat(page, 'Lag', '30')
+  await button(page, 'Delete').click()
+  await dialogButton(page, 'Delete group').click()
+  await page.getByText('2 groups', { exact: true }).waitFor()
 
   await tab.go('/groups')
   await page.getByRole('link', { name: '<img src=x onerror=alert(1)>' }).click()

@@ -24,6 +24,13 @@ test('rates, lag and the groups that lag most; a lost node leaves its part unkno
   await page.getByText('2 of 3', { exact: true }).waitFor()
   await page.getByText(/the part of node 3 is not known/).waitFor()
   await tab.check('overview-degraded')
+
+  await cluster.kill(2)
+  await page.getByText('– of 3', { exact: true }).waitFor()
+  assert.doesNotMatch((await page.getByRole('region', { name: 'Health' }).textContent()) ?? '', /`/)
+  await tab.go('/topics')
+  await page.getByText('3 partitions unavailable').waitFor()
+  assert.doesNotMatch((await page.getByRole('table').textContent()) ?? '', /none/)
 })
 
 test('with 1,000 topics and 10,000 partitions the first screen loads under 500 kB', async t => {

@@ -88,7 +88,7 @@ describe('the console', () => {
     const page = await browser.newPage()
     const response = await page.goto(`http://rebound.example:${portOf(broker.http)}/`)
     assert.equal(response?.status(), 403)
-    await page.getByText('FOREIGN_HOST').waitFor()
+    await page.getByText(/^The tidelog console cannot be shown: .*FOREIGN_HOST.*--http-names/s).waitFor()
   })
 
   it('works for a user who may see one topic, and shows no other on any screen', async () => {

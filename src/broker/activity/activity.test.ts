@@ -60,6 +60,18 @@ test('any node tells the rates and the lag of all; an idle cluster does no work 
   await intoNextSlot(world)
   assert.equal((await activityAt3())?.lastWriteMs, writtenMs)
   assert.equal((await historyAt(world, 2)).points.at(-1)?.lag, 21)
+  await world.until(
+    'the trim',
+    async () =>
+      (
+        await cluster
+          .node(1)
+          .engine.topicByName('t')
+          ?.partitions[0]?.deleteRecords(20 as Offset)
+      )?.error === 'NONE',
+  )
+  await intoNextSlot(world)
+  assert.equal((await historyAt(world, 2)).points.at(-1)?.lag, 2, 'deleted records are no lag')
 
   cluster.refusesCalls = true
   assert.equal((await activityAt3())?.recordsInPerSecond, null)

@@ -66,7 +66,7 @@ export class Activity {
       ...this.#parts,
       engine,
       facts,
-      askEnds: async (leader, partitions) => (await this.ask(leader, partitionEndsApi, { partitions }))?.ends ?? null,
+      askEnds: async (leader, partitions) => (await this.ask(leader, partitionEndsApi, { partitions }))?.ranges ?? null,
     })
     this.#running = { engine, recorder }
   }

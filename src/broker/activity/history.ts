@@ -71,7 +71,7 @@ function sumAt(histories: readonly History[], index: number, fromMs: number): Po
 
 /** In the slot from `startMs` on, and before `untilMs`. False only where this node saw that it was down, or had not joined yet. */
 function mayHaveServed(events: readonly NodeEvent[], startMs: number, untilMs: number): boolean {
-  const changes = events.filter(({ kind }) => kind === 'joined' || kind === 'started' || kind === 'down')
+  const changes = events.filter(({ kind }) => ['joined', 'started', 'returned', 'down'].includes(kind))
   const next = changes.find(({ atMs }) => atMs > startMs)
   const wasAbsent = next?.kind === 'joined' || changes.findLast(({ atMs }) => atMs <= startMs)?.kind === 'down'
   // The start of the process that has responded is seen shortly before that process begins to record.

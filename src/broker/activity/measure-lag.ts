@@ -15,7 +15,12 @@ export interface LagParts {
   readonly clock: Clock
   readonly groups: Pick<GroupCoordinator, 'list' | 'firstOffsets'>
   /** Null where the leader does not respond. */
-  readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly number[] | null>
+  readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly LogRange[] | null>
+}
+
+interface LogRange {
+  readonly start: number
+  readonly end: number
 }
 
 interface Position {
@@ -31,7 +36,8 @@ export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
   if (positions === null || ends === null) return null
   const lags: { groupId: string; topicId: TopicId; records: number }[] = []
   for (const { groupId, partition, offset } of positions) {
-    const records = (ends.get(partition) as number) - offset
+    const { start, end } = ends.get(partition) as LogRange
+    const records = end - Math.max(offset, start)
     if (records <= 0) continue
     const last = lags.at(-1)
     if (last?.groupId === groupId && last.topicId === partition.topicId) last.records += records
@@ -40,8 +46,9 @@ export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
   return lags
 }
 
-export function endHere(storage: Pick<Storage, 'nodeId'>, partition: PartitionStore | undefined): number {
-  return partition?.leader === storage.nodeId && partition.isReady ? partition.highWatermark : -1
+export function rangeHere(storage: Pick<Storage, 'nodeId'>, partition: PartitionStore | undefined): LogRange {
+  const leads = partition?.leader === storage.nodeId && partition.isReady
+  return leads ? { start: partition.logStartOffset, end: partition.highWatermark } : { start: -1, end: -1 }
 }
 
 /** In order of group and topic. */
@@ -69,12 +76,12 @@ async function positionsOf({ storage, clock, groups }: LagParts): Promise<Positi
 }
 
 async function endsOf({ storage, askEnds }: LagParts, partitions: ReadonlySet<PartitionStore>) {
-  const ends = new Map<PartitionStore, number>()
+  const ends = new Map<PartitionStore, LogRange>()
   const asking = Array.from(
     Map.groupBy(partitions, ({ leader }) => leader),
     async ([leader, led]) => {
-      const told = leader === storage.nodeId ? led.map(one => endHere(storage, one)) : await askEnds(leader, led)
-      for (const [i, end] of told?.entries() ?? []) if (end >= 0) ends.set(led[i] as PartitionStore, end)
+      const told = leader === storage.nodeId ? led.map(one => rangeHere(storage, one)) : await askEnds(leader, led)
+      for (const [i, range] of told?.entries() ?? []) if (range.end >= 0) ends.set(led[i] as PartitionStore, range)
     },
   )
   await Promise.all(asking)

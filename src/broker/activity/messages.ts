@@ -53,12 +53,12 @@ export const historyApi = api(
   },
 )
 
-/** High watermarks in the order of the request; -1 for a partition that the node does not lead. */
+/** Log start offsets and high watermarks in the order of the request; -1 for a partition that the node does not lead. */
 export const partitionEndsApi = api(
   'PartitionEnds',
   'partitionEnds',
   { partitions: array(struct({ topicId: uuid, index: int32 })) },
-  { errorCode: int16, ends: array(int64) },
+  { errorCode: int16, ranges: array(struct({ start: int64, end: int64 })) },
 )
 
 export const nodeFactsApi = api(

@@ -38,3 +38,13 @@ test('what several nodes saw is one event at the earliest time; what one saw twi
   const merged = mergeEvents([[draining(12), draining(3_001)], [draining(10), draining(3_000)], []])
   assert.deepEqual(texts(merged), ['10 draining 2', '3000 draining 2'])
 })
+
+test('a node that only stalled is back, and has not started; only the others know when', () => {
+  const seenBy = (self: number) => {
+    const events = new NodeEvents(self as NodeId, members(up), 0)
+    events.update(members({ ...up, isUp: false }), 1)
+    events.update(members(up), 2)
+    return texts(events.all).slice(1)
+  }
+  assert.deepEqual([seenBy(1), seenBy(2)], [['1 down 2', '2 returned 2'], []])
+})

@@ -14,6 +14,7 @@ export const nodeEventKinds = [
   'undrained',
   'lost',
   'removed',
+  'returned',
 ] as const
 
 export interface NodeEvent {
@@ -41,11 +42,13 @@ const stateEvents = { active: 'undrained', draining: 'draining', lost: 'lost' } 
 
 export class NodeEvents {
   readonly #events: NodeEvent[] = []
+  readonly #self: NodeId
   #nodes: Members['nodes']
   #term: number
 
   /** What was so before `nowMs` has no known time, and is no event. */
   constructor(self: NodeId, { nodes, term }: Members, nowMs: number) {
+    this.#self = self
     this.#nodes = new Map(nodes)
     this.#term = term
     const epoch = nodes.get(self)?.incarnation ?? 0
@@ -64,8 +67,12 @@ export class NodeEvents {
     for (const [nodeId, { isUp, incarnation, state }] of nodes) {
       const before = this.#nodes.get(nodeId)
       if (before === undefined) note('joined', nodeId, incarnation)
-      else if (incarnation !== before.incarnation || (isUp && !before.isUp)) note('started', nodeId, incarnation)
-      if (!isUp && before?.isUp === true) note('down', nodeId, incarnation)
+      else if (incarnation !== before.incarnation) note('started', nodeId, incarnation)
+      // A node that stalled learns only afterwards that it was down.
+      if (before !== undefined && nodeId !== this.#self) {
+        if (!isUp && before.isUp) note('down', nodeId, incarnation)
+        if (isUp && !before.isUp && incarnation === before.incarnation) note('returned', nodeId, incarnation)
+      }
       if (before !== undefined && state !== before.state) note(stateEvents[state], nodeId, incarnation)
     }
     for (const [nodeId, { incarnation }] of this.#nodes) if (!nodes.has(nodeId)) note('removed', nodeId, incarnation)

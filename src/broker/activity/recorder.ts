@@ -7,7 +7,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { endHere, type LagParts, measureLag } from './measure-lag.ts'
+import { type LagParts, measureLag, rangeHere } from './measure-lag.ts'
 import type { historyApi } from './messages.ts'
 import { type Members, NodeEvents } from './node-events.ts'
 import { LagSample, noTraffic, RateSample, Ring, slotMs, sumTraffic } from './ring.ts'
@@ -81,7 +81,7 @@ export class Recorder {
   partitionEnds(partitions: readonly Pick<PartitionStore, 'topicId' | 'index'>[]) {
     const { engine } = this.#parts
     return {
-      ends: partitions.map(({ topicId, index }) => endHere(engine, engine.topicById(topicId)?.partitions[index])),
+      ranges: partitions.map(({ topicId, index }) => rangeHere(engine, engine.topicById(topicId)?.partitions[index])),
     }
   }
 

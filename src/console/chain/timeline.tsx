@@ -19,6 +19,7 @@ const tones: Partial<Record<TimelineEvent['kind'], Tone>> = {
   draining: 'warning',
   joined: 'good',
   started: 'good',
+  returned: 'good',
   controller: 'info',
   handover: 'info',
 }

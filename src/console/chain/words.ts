@@ -62,6 +62,7 @@ export function nodesText(ids: readonly number[]): string {
 const nodeEvents = {
   joined: 'joined the cluster',
   started: 'started',
+  returned: 'is back',
   down: 'went down',
   controller: 'became the controller',
   draining: 'began to drain',

@@ -1,4 +1,5 @@
 /** The cluster: its nodes, what lacks replicas, the timeline, and the cost of the object store. */
+import { useState } from 'preact/hooks'
 import type { AffectedPartition, Cluster, Nodes } from '../../server/http/cluster/types.ts'
 import { Replicas } from '../chain/picture.tsx'
 import { Timeline } from '../chain/timeline.tsx'
@@ -7,26 +8,35 @@ import { useApi } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { HealthCard } from '../overview/health.tsx'
 import { Badge, Meter, NodeChip } from '../ui/badge.tsx'
+import { Button } from '../ui/button.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
-import { NodeCard } from './nodes.tsx'
+import { AddNodeDialog, NodeCard } from './nodes.tsx'
 import { StoreCostCard } from './store-cost.tsx'
 
 export function ClusterScreen() {
   const cluster = useApi<Cluster>('cluster', { everyMs: 2_000 })
   const { data } = cluster
+  const [isAdding, setAdding] = useState(false)
   const reports = useApi<Nodes>(data ? 'cluster/nodes' : null, { everyMs: 3_000 }).data
   return (
     <Page
       title="Cluster"
+      actions={
+        data && (
+          <Button icon="plus" onClick={() => setAdding(true)}>
+            Add a node
+          </Button>
+        )
+      }
       badges={reports?.stateless && <Badge tone="info">Stateless</Badge>}
       subtitle={
         data && (
           <>
             Cluster id <code>{data.clusterId}</code>
-            {data.nodes.length > 1 && `, as node ${data.node} sees it`}
+            {data.nodes.length > 1 && `, as node ${data.node} sees it`}. Counts of partitions include internal topics.
           </>
         )
       }
@@ -36,6 +46,7 @@ export function ClusterScreen() {
         <Timeline eventsMax={30} />
         {data && <StoreCostCard />}
       </div>
+      {isAdding && <AddNodeDialog isAlone={data?.nodes.length === 1} onClose={() => setAdding(false)} />}
     </Page>
   )
 }

@@ -1,15 +1,15 @@
-/** One card for each node, with its drain. */
+/** One card for each node, with its drain, and how to add one. */
 import { useRef, useState } from 'preact/hooks'
-import type { ClusterNode, Drain, NodeFacts } from '../../server/http/cluster/types.ts'
+import type { ClusterNode, Drain, DrainPreview, NodeFacts } from '../../server/http/cluster/types.ts'
 import { NodeBadge } from '../chain/chain.tsx'
-import { post } from '../core/api.ts'
+import { consoleAt, post } from '../core/api.ts'
 import { byteRate, bytes, count, duration, percent, plural, sentence } from '../core/format.ts'
-import { useAction } from '../core/load.ts'
+import { useAction, useApi } from '../core/load.ts'
 import { Badge, Meter, NodeChip, nodeColor } from '../ui/badge.tsx'
 import { Button, CodeBlock } from '../ui/button.tsx'
-import { ConfirmDialog } from '../ui/dialog.tsx'
+import { ConfirmDialog, Dialog } from '../ui/dialog.tsx'
 import { Facts } from '../ui/page.tsx'
-import { ProblemNotice } from '../ui/state.tsx'
+import { Notice, ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
 
@@ -59,13 +59,31 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
       <Facts
         facts={[
           ['Address', <Text value={doors.kafka ?? '–'} />],
+          ...(isAlone || !doors.http
+            ? []
+            : [
+                [
+                  'Console',
+                  <a href={consoleAt(doors.http)}>
+                    <Text value={doors.http} />
+                  </a>,
+                ] as const,
+              ]),
           ['Roles', role],
           ...(rack === null ? [] : [['Rack', <Text value={rack} max={100} />] as const]),
-          ...(isAlone || isStateless ? [] : [['Replicas', <Behind {...{ copies, behind, behindBytes }} />] as const]),
+          ...(isAlone || isStateless
+            ? []
+            : [['Replicas', up ? <Behind {...{ copies, behind, behindBytes }} /> : '–'] as const]),
           ['Memory', bytes(facts?.memoryBytes)],
           ['Running', facts ? `${duration(facts.uptimeSeconds * 1000)}, version ${facts.version}` : '–'],
         ]}
       />
+      {!up && drain === undefined && (
+        <div class="node-drain">
+          <p>If the node and its disk are lost for good, this command removes it:</p>
+          <CodeBlock code={`tidelog cluster remove ${id} --dead`} />
+        </div>
+      )}
       {drain && <DrainProgress drain={drain} />}
       {isAsking && <DrainDialog node={node} onClose={() => setAsking(false)} />}
     </section>
@@ -113,21 +131,56 @@ function Disk({ disk, label }: { readonly disk: NodeFacts['disk'] | undefined; r
 }
 
 function DrainDialog({ node: { id, leads }, onClose }: { readonly node: ClusterNode; readonly onClose: () => void }) {
+  const { data, problem } = useApi<DrainPreview>(drainPath(id), { everyMs: 2_000 })
   const drain = async () => {
     await post(drainPath(id), {}, { method: 'PUT' })
     toast(`Node ${id} is draining`)
   }
   return (
-    <ConfirmDialog title={`Drain node ${id}?`} action="Drain node" onSubmit={drain} onClose={onClose}>
+    <ConfirmDialog
+      title={`Drain node ${id}?`}
+      action="Drain node"
+      disabled={data?.refusal !== null}
+      onSubmit={drain}
+      onClose={onClose}
+    >
+      <ProblemNotice problem={problem} />
+      {data?.refusal && (
+        <Notice tone="bad" title="This node cannot be drained now.">
+          <Text value={sentence(data.refusal)} />
+        </Notice>
+      )}
       <p>
         Node {id} hands the {plural(leads, 'partition')} that it writes to other nodes, and they copy its replicas.
         Clients keep working.
       </p>
       <p class="muted">
         You can cancel the drain at any time. The node stays in the cluster until you remove it. After its first drain,
-        a cluster cannot be downgraded to release c701309.
+        a cluster cannot be downgraded to a release that has no drains.
       </p>
     </ConfirmDialog>
+  )
+}
+
+export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean; readonly onClose: () => void }) {
+  return (
+    <Dialog title="Add a node" onClose={onClose}>
+      {isAlone && (
+        <p>
+          This broker must run with <code>--peer-port</code>, <code>--cluster-secret-file</code> and a{' '}
+          <code>--host</code> that the new node can reach.
+        </p>
+      )}
+      <p>
+        Start the new node with an empty data directory, the cluster's secret, and the inter-node address of a running
+        node:
+      </p>
+      <CodeBlock code="tidelog start --join NODE:9093 --cluster-secret-file FILE --data-dir FOLDER" />
+      <p class="muted">
+        Add the listener and security options of the other nodes. The new node appears here, and takes its share of new
+        records within seconds. See "Add a node" in docs/cluster.md.
+      </p>
+    </Dialog>
   )
 }
 

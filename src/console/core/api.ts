@@ -33,8 +33,9 @@ export interface RequestOptions {
   readonly authorization?: string
 }
 
-/** Since when the node has not responded; null while it does. */
+/** The time of the node's last response; null while it responds. */
 export const unreachableSinceMs = new Store<number | null>(null)
+let lastResponseMs: number | null = null
 /** Counts the responses that asked for a login. */
 export const loginsRequired = new Store(0)
 /** Counts the calls of `refresh`. */
@@ -45,8 +46,11 @@ export const refresh = (): void => refreshes.set(refreshes.value + 1)
 
 /** `apiPath(['topics', name], { limit: 50 })` is `topics/<encoded name>?limit=50`. */
 export function apiPath(segments: readonly (string | number)[], query: Query = {}): string {
-  return `${segments.map(encodeURIComponent).join('/')}${queryText(query)}`
+  return `${segments.map(encodeSegment).join('/')}${queryText(query)}`
 }
+
+/** A browser resolves the segments `.` and `..` however they are encoded, so the API has an escape for these names. */
+const encodeSegment = (name: string | number) => encodeURIComponent(name).replace(/^\.\.?$/, '%FF$&')
 
 /** Relative to the page, so that it works behind a proxy's path prefix. */
 const apiUrl = (path: string): string => `api/v1/${path}`
@@ -62,11 +66,15 @@ export async function post<T>(path: string, body: unknown = {}, options: Request
   return jsonOf<T>(await request(path, { method: 'POST', timeoutMs: 60_000, ...options, body }), options.signal)
 }
 
+/** The address of another node's console. It assumes that the node uses TLS if this one does. */
+export const consoleAt = (address: string): string => `${location.protocol}//${address}/${location.hash}`
+
 /** Returns a successful response whose body is still unread. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = 'GET', body, signal, timeoutMs = 15_000 } = options
   const late = new AbortController()
   const timer = setTimeout(() => late.abort(), timeoutMs)
+  const doubt = setTimeout(probe, doubtMs)
   let response: Response
   try {
     response = await fetch(apiUrl(path), {
@@ -84,10 +92,30 @@ export async function request(path: string, options: RequestOptions = {}): Promi
     throw signal?.aborted ? error : unreachable(method)
   } finally {
     clearTimeout(timer)
+    clearTimeout(doubt)
   }
   if (!response.ok) throw await problemIn(response, method)
-  unreachableSinceMs.set(null)
+  noteResponse()
   return response
+}
+
+function noteResponse(): void {
+  lastResponseMs = Date.now()
+  unreachableSinceMs.set(null)
+}
+
+const doubtMs = 2_000
+const probeMs = 4_000
+let isProbing = false
+
+/** A slow request may be waiting for other nodes. One that needs no work tells whether this node hangs. */
+async function probe(): Promise<void> {
+  if (isProbing || document.hidden || unreachableSinceMs.value !== null) return
+  isProbing = true
+  await request('session', { timeoutMs: probeMs })
+    .then(response => response.text())
+    .catch(() => {})
+  isProbing = false
 }
 
 export function problemOf(error: unknown): ApiProblem {
@@ -114,13 +142,13 @@ async function problemIn(response: Response, method: string): Promise<ApiProblem
     if (response.status >= 502) return unreachable(method)
     return new ApiProblem('FAILED', `the request failed with status ${response.status}`, '', response.status)
   }
-  unreachableSinceMs.set(null)
+  noteResponse()
   if (body.code === 'LOGIN_REQUIRED') loginsRequired.set(loginsRequired.value + 1)
   return new ApiProblem(body.code, String(body.message), String(body.hint ?? ''), response.status, body)
 }
 
 function unreachable(method: string): ApiProblem {
-  unreachableSinceMs.set(unreachableSinceMs.value ?? Date.now())
+  unreachableSinceMs.set(lastResponseMs ?? unreachableSinceMs.value ?? Date.now())
   const hint = method === 'GET' ? 'check that it is running' : 'the change may have been made; check before you retry'
   return new ApiProblem('UNREACHABLE', 'the node does not respond', hint)
 }

@@ -1,6 +1,7 @@
 /** Hooks that load data and run changes. Loading ends with the component, and pauses while the browser tab is hidden. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { type ApiProblem, get, problemOf, refresh, refreshes } from './api.ts'
+import { type ApiProblem, apiPath, get, problemOf, refresh, refreshes } from './api.ts'
+import type { Query } from './router.ts'
 
 export interface Loading<T> {
   /** The last result; it stays while a later attempt fails for a passing reason. */
@@ -24,10 +25,16 @@ export function useApi<T>(path: string | null, options: LoadOptions = {}): Loadi
   return useLoad(path, signal => get<T>(path!, signal), options)
 }
 
+/** GETs a path below `summaries/`. Polls accept recent figures of groups; the first load and that after a change get new ones. */
+export function useSummary<T>(segments: readonly string[], query: Query, options: LoadOptions): Loading<T> {
+  const path = (recent: boolean) => apiPath(['summaries', ...segments], { ...query, recent })
+  return useLoad(path(false), (signal, isPoll) => get<T>(path(isPoll), signal), options)
+}
+
 /** For data that takes several requests. It starts anew when `key` changes. */
 export function useLoad<T>(
   key: string | null,
-  load: (signal: AbortSignal) => Promise<T>,
+  load: (signal: AbortSignal, isPoll: boolean) => Promise<T>,
   { everyMs, keep = false }: LoadOptions = {},
 ): Loading<T> {
   const [state, setState] = useState<{ key: string | null; data?: T | undefined; problem?: ApiProblem }>({ key })
@@ -40,19 +47,23 @@ export function useLoad<T>(
     let attempt = new AbortController()
     let timer: ReturnType<typeof setTimeout> | undefined
     let isDue = false
+    let hasSucceeded = false
     const stop = () => {
       attempt.abort()
       clearTimeout(timer)
     }
-    const run = async () => {
+    const run = async (isPoll = false) => {
       stop()
+      hasSucceeded = false
       isDue = false
       attempt = new AbortController()
       const { signal } = attempt
       let waitMs = everyMs
       try {
-        const data = await latest.current(signal)
-        if (!signal.aborted) setState({ key, data })
+        const data = await latest.current(signal, isPoll)
+        if (signal.aborted) return
+        hasSucceeded = true
+        setState({ key, data })
       } catch (error) {
         if (signal.aborted) return
         const problem = problemOf(error)
@@ -60,14 +71,14 @@ export function useLoad<T>(
         if (passes) waitMs = retryMs
         setState(last => ({ key, data: passes && last.key === key ? last.data : undefined, problem }))
       }
-      if (signal.aborted || waitMs === undefined) return
+      if (waitMs === undefined) return
       timer = setTimeout(() => {
         isDue = true
         runIfDue()
       }, waitMs)
     }
     const runIfDue = () => {
-      if (isDue && !document.hidden) run()
+      if (isDue && !document.hidden) run(hasSucceeded)
     }
     restart.current = run
     document.addEventListener('visibilitychange', runIfDue)

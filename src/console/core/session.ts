@@ -12,6 +12,8 @@ const session = new Store<Session>({ user: null, readOnlyReason: null })
 
 export const setSession = (value: Session): void => session.set(value)
 export const useSession = (): Session => useStore(session)
+/** Follows a noun, as in "no groups", where ACLs may hide some. */
+export const useMaySee = (): string => (useSession().user === null ? '' : ' that you may see')
 
 const tokenKey = 'tidelog.session'
 /** Used where the browser blocks storage. */

@@ -1,8 +1,10 @@
 /** The frame around every screen: navigation, the banner for a lost node, and the choice of screen by URL. */
 import { Fragment } from 'preact'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { problemOf, refresh, unreachableSinceMs } from '../core/api.ts'
+import type { Listeners } from '../../server/http/cluster/types.ts'
+import { consoleAt, problemOf, refresh, unreachableSinceMs } from '../core/api.ts'
 import { clockTime } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
 import { href, match, usePlace } from '../core/router.ts'
 import { useSession } from '../core/session.ts'
 import { useStore } from '../core/store.ts'
@@ -96,6 +98,8 @@ function Sidebar({ onSkip, onHelp }: { readonly onSkip: () => void; readonly onH
 
 function ConnectionBanner() {
   const sinceMs = useStore(unreachableSinceMs)
+  // Asked while the node still responds.
+  const others = useApi<Listeners>('listeners', { everyMs: 60_000 }).data?.otherNodes ?? []
   if (sinceMs === null) return null
   const retry = (
     <Button small icon="retry" onClick={refresh}>
@@ -105,7 +109,13 @@ function ConnectionBanner() {
   return (
     <div class="banner">
       <Notice tone="bad" title={`This node has not responded since ${clockTime(sinceMs)}.`} action={retry}>
-        What you see may be out of date. In a cluster, you can open the console of another node.
+        What you see may be out of date.{others.length > 0 && ' Open the console of another node:'}
+        {others.slice(0, 5).map(({ id, http }) => (
+          <Fragment key={id}>
+            {' '}
+            <a href={consoleAt(http)}>Node {id}</a>
+          </Fragment>
+        ))}
       </Notice>
     </div>
   )

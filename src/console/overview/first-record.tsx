@@ -1,4 +1,5 @@
 /** What the overview shows while there is no topic: the commands for a first record. */
+import type { TopicSummaries } from '../../broker/gateway/admin/types.ts'
 import type { Health, Listeners } from '../../server/http/cluster/types.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
@@ -14,6 +15,7 @@ const tools: readonly Tool[] = ['tidelog', 'kcat']
 export function FirstRecord({ topics, scope }: Health) {
   const listeners = useApi<Listeners>('listeners')
   const [tool, setTool] = useParam('tool', 'tidelog')
+  const [first] = useApi<TopicSummaries>(topics > 0 ? 'summaries/topics?limit=1' : null).data?.topics ?? []
   const none =
     scope === 'cluster'
       ? 'There are no topics yet.'
@@ -25,9 +27,7 @@ export function FirstRecord({ topics, scope }: Health) {
         topics === 0 ? (
           none
         ) : (
-          <>
-            There is a topic now. <a href={href(['topics'])}>See its records</a>.
-          </>
+          <>There is a topic now. {first && <a href={href(['topics', first.name, 'records'])}>See its records</a>}</>
         )
       }
       actions={<Segmented label="Tool" options={tools} value={tool} onChange={setTool} />}

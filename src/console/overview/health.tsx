@@ -36,7 +36,11 @@ export function HealthCard({ status, problems, notes, nodeCount, action }: Healt
           <ul>
             {[...problems, ...notes].map((finding, i) => (
               <li class={i < problems.length ? undefined : 'muted'}>
-                <Text value={sentence(finding.message)} />
+                {sentence(finding.message)
+                  .split(/`([^`]+)`/)
+                  .map((part, at) => (
+                    <Text value={part} mono={at % 2 === 1} />
+                  ))}
               </li>
             ))}
           </ul>

@@ -1,9 +1,9 @@
 /** The groups and queues that are furthest behind. */
 import type { GroupSummaries } from '../../broker/gateway/admin/types.ts'
-import { apiPath } from '../core/api.ts'
 import { count, duration } from '../core/format.ts'
-import { useApi } from '../core/load.ts'
+import { useSummary } from '../core/load.ts'
 import { href } from '../core/router.ts'
+import { useMaySee } from '../core/session.ts'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -26,9 +26,8 @@ const columns: Column<GroupSummaries['groups'][number]>[] = [
 ]
 
 export function LaggingGroups() {
-  const summaries = useApi<GroupSummaries>(apiPath(['summaries', 'groups'], { sort: '-lag', limit: 5 }), {
-    everyMs: 5_000,
-  })
+  const maySee = useMaySee()
+  const summaries = useSummary<GroupSummaries>(['groups'], { sort: '-lag', limit: 5 }, { everyMs: 5_000 })
   return (
     <Card flush title="Groups with the most lag" actions={<a href={href(['groups'])}>All groups</a>}>
       <Loaded from={summaries}>
@@ -38,7 +37,7 @@ export function LaggingGroups() {
               <Table label="Groups with the most lag" columns={columns} rows={groups} rowKey={({ id }) => id} />
             )}
             {!complete && <p class="muted">Some groups may be missing, because a coordinator does not respond.</p>}
-            {complete && groups.length === 0 && <p class="muted">No group has consumed anything yet.</p>}
+            {complete && groups.length === 0 && <p class="muted">No group{maySee} has consumed anything yet.</p>}
           </>
         )}
       </Loaded>

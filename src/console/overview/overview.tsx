@@ -2,7 +2,7 @@
 import { useRef } from 'preact/hooks'
 import type { Health } from '../../server/http/cluster/types.ts'
 import { Timeline } from '../chain/timeline.tsx'
-import { byteRate, count, plural, rate } from '../core/format.ts'
+import { byteRate, count, plural, rate, unknown } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { FindRecord } from '../records/find.tsx'
@@ -39,9 +39,11 @@ export function OverviewScreen() {
   )
 }
 
-function Traffic({ topics, partitions, nodes }: Health) {
+function Traffic({ topics, partitions, nodes, problems }: Health) {
   const history = useHistory()
   const current = history.data?.current
+  // Only a controller notices that a node is down.
+  const isStale = problems.some(({ code }) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND')
   const note = current === null && 'not reported by every node'
   return (
     <>
@@ -50,8 +52,9 @@ function Traffic({ topics, partitions, nodes }: Health) {
         {nodes !== null && nodes.total > 1 && (
           <Stat
             label="Nodes up"
-            value={`${nodes.up} of ${nodes.total}`}
-            tone={nodes.up < nodes.total ? 'bad' : undefined}
+            value={`${isStale ? unknown : nodes.up} of ${nodes.total}`}
+            note={isStale && 'not known without a controller'}
+            tone={isStale || nodes.up < nodes.total ? 'bad' : undefined}
           />
         )}
         <Stat label="Records produced" value={rate(current?.recordsIn)} note={note} />

@@ -91,15 +91,17 @@ const queueEffect =
   'Jobs before the new positions will never be delivered. All others will be, also those that were accepted or are dead. Stop the workers first.'
 
 function effectOf(moves: readonly Move[]): string {
-  const sum = (sign: number) => moves.reduce((all, { from, to }) => all + Math.max(sign * (to - (from ?? to)), 0), 0)
+  const sum = (sign: number) =>
+    moves.reduce((all, { from, to, start }) => all + Math.max(sign * (to - Math.max(from ?? to, start)), 0), 0)
   const [again, skipped] = [sum(-1), sum(1)]
   const effects = [
     again > 0 && `read ${plural(again, 'record')} again`,
     skipped > 0 && `skip ${plural(skipped, 'record')}`,
   ]
   if (again + skipped > 0) return `The group will ${effects.filter(Boolean).join(' and ')}.`
-  return moves.some(({ from }) => from === null)
-    ? 'The group gets its first position there.'
+  if (moves.some(({ from }) => from === null)) return 'The group gets its first position there.'
+  return moves.some(({ from, to }) => from !== to)
+    ? 'The group will skip only records that are deleted.'
     : 'No position would change.'
 }
 

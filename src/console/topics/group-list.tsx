@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact'
 import type { GroupLag, GroupSummaries } from '../../broker/gateway/admin/types.ts'
 import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
+import { useMaySee } from '../core/session.ts'
 import { Badge, type Tone } from '../ui/badge.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
@@ -52,7 +53,7 @@ const queueColumns: readonly Column<Row>[] = [
 
 export function GroupList() {
   const empty = (
-    <Empty icon="groups" title="No groups yet">
+    <Empty icon="groups" title={`No groups${useMaySee() || ' yet'}`}>
       A group appears when its first consumer joins or commits an offset.
     </Empty>
   )
@@ -65,7 +66,7 @@ export function GroupList() {
 
 export function QueueList() {
   const empty = (
-    <Empty icon="queues" title="No queues yet">
+    <Empty icon="queues" title={`No queues${useMaySee() || ' yet'}`}>
       A queue is a share group: each job goes to one of its workers. It appears when the first worker asks for jobs.
     </Empty>
   )
@@ -77,13 +78,14 @@ export function QueueList() {
 }
 
 export function GroupsTab({ topic }: { readonly topic: string }) {
+  const maySee = useMaySee()
   const columns = groupColumns.filter(column => column !== topics)
   return (
     <Groups
       noun="group"
       columns={columns}
       query={{ topic }}
-      empty={<Empty icon="groups" title="No group reads this topic" />}
+      empty={<Empty icon="groups" title={`No group${maySee} reads this topic`} />}
     />
   )
 }

@@ -153,6 +153,7 @@ function PositionsTab({ group }: Shown) {
 function Positions({ of, members }: { readonly of: TopicPositions; readonly members: readonly Member[] }) {
   const { topic, positions, jobs, problem } = of
   const longest = longestOf(positions)
+  const missed = positions.reduce((sum, { offset, start }) => sum + Math.max((start ?? 0) - (offset ?? Infinity), 0), 0)
   const owners = new Map(
     members.flatMap(member =>
       (member.assignment ?? []).flatMap(one =>
@@ -203,6 +204,12 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   )
   return (
     <Card title={title} actions={legend} flush>
+      {jobs === null && missed > 0 && (
+        <Notice tone="warning" title={`Up to ${plural(missed, 'record')} left the log before the group read them.`}>
+          Its position is before the log's start, so its consumers continue where their auto.offset.reset says. The
+          command line and the metrics count these records as lag.
+        </Notice>
+      )}
       {problem && (
         <Notice tone="warning">
           <Text value={problem} />

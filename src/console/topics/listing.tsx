@@ -1,7 +1,6 @@
 /** Lists that the node filters, sorts and pages. Filter, order and page are in the URL. */
-import { apiPath } from '../core/api.ts'
 import { count } from '../core/format.ts'
-import { type Loading, useApi } from '../core/load.ts'
+import { type Loading, useSummary } from '../core/load.ts'
 import { type Query, setQuery, usePlace } from '../core/router.ts'
 import { SearchBox } from '../ui/form.tsx'
 import { type Column, Pager } from '../ui/table.tsx'
@@ -21,8 +20,7 @@ export function useListing<T, Row>(of: 'topics' | 'groups', columns: readonly Co
   const { query } = usePlace()
   const asked = query.get('sort')
   const sort = columns.some(({ id, sortBy }) => sortBy && (asked === id || asked === `-${id}`)) ? asked : null
-  const path = apiPath(['summaries', of], { contains: query.get('q'), sort, ...more, ...usePage() })
-  return useApi<T>(path, { everyMs, keep: true })
+  return useSummary<T>([of], { contains: query.get('q'), sort, ...more, ...usePage() }, { everyMs, keep: true })
 }
 
 export function Filter({ label }: { readonly label: string }) {

@@ -1,7 +1,6 @@
 /** The fields that choose a place in each partition's log, for a trim and for a reset. */
 import { useState } from 'preact/hooks'
 import type { Target } from '../../broker/gateway/admin/types.ts'
-
 import type { Query } from '../core/router.ts'
 import { Input, Segmented } from '../ui/form.tsx'
 
@@ -10,7 +9,6 @@ type Kind = Target['to']
 /** `query` is null while the input is incomplete. */
 export function useTarget(label: string, options: readonly (readonly [Kind, string])[], takesPartitions: boolean) {
   const [to, setTo] = useState(options[0]?.[0] as Kind)
-  // No time is suggested: a hasty Enter must not delete records.
   const [time, setTime] = useState('')
   const [offset, setOffset] = useState('')
   const [shift, setShift] = useState('')

@@ -53,7 +53,8 @@ export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
   return (
     <ConfirmDialog title={`Delete ${name}?`} action="Delete topic" typed={name} onSubmit={remove} onClose={onClose}>
       <p>
-        This deletes {records === null ? 'all its records' : `${plural(records, 'record')} (${bytes(topic.bytes)})`}
+        This deletes{' '}
+        {records === null ? 'all its records' : `up to ${plural(records, 'record')} (${bytes(topic.bytes)})`}
         {groupCount > 0 && `, and the positions of ${plural(groupCount, 'group')} in the topic`}. It cannot be undone.
       </p>
     </ConfirmDialog>
@@ -78,13 +79,14 @@ export function TrimDialog({ topic: { name, id }, onClose }: TopicDialogProps) {
   )
   const trim = async () => {
     await post(apiPath(['topics', name, 'trim']), { id, partitions: cuts })
-    toast(`Deleted ${records} of ${name}`)
+    toast(`Trimmed ${name}`)
   }
   return (
     <ConfirmDialog
       title={`Trim ${name}`}
-      action={cuts.length === 0 ? 'Delete records' : `Delete ${records}`}
+      action={cuts.length === 0 ? 'Delete records' : `Delete up to ${records}`}
       disabled={cuts.length === 0}
+      typed={name}
       wide
       onSubmit={trim}
       onClose={onClose}

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks'
 import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
 import { byteRate, bytes, compact, plural, rate } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
+import { useMaySee } from '../core/session.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { Checkbox } from '../ui/form.tsx'
@@ -16,9 +17,13 @@ import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 
 export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
 
+/** The node counts offsets, and compaction leaves most of them without a record. */
+export const recordCount = ({ records, compacted }: TopicSize, as: (value: number | null) => string) =>
+  `${compacted && records ? '≤ ' : ''}${as(records)}`
+
 const figure = { numeric: true, sortBy: sortedByNode }
 
-const columns: readonly Column<TopicSummary>[] = [
+const columnsFor = (groupsComplete: boolean): readonly Column<TopicSummary>[] => [
   { id: 'name', label: 'Topic', grow: true, sortBy: sortedByNode, cell: topic => <Name topic={topic} /> },
   {
     id: 'partitions',
@@ -32,7 +37,7 @@ const columns: readonly Column<TopicSummary>[] = [
     label: 'Records',
     ...figure,
     wideOnly: true,
-    cell: topic => <Figure value={topic.records} as={compact} />,
+    cell: topic => <Figure value={topic.records} as={() => recordCount(topic, compact)} />,
   },
   { id: 'bytes', label: 'Size', ...figure, cell: topic => <Figure value={topic.bytes} as={bytes} /> },
   {
@@ -56,16 +61,27 @@ const columns: readonly Column<TopicSummary>[] = [
     wideOnly: true,
     cell: topic => (isUnwritten(topic) ? <None /> : <Ago ms={topic.lastWriteMs} />),
   },
-  { id: 'groups', label: 'Groups', wideOnly: true, cell: topic => <Readers topic={topic} /> },
-  { id: 'lag', label: 'Lag', ...figure, cell: topic => topic.groupCount > 0 && <LagRecords of={topic} /> },
+  {
+    id: 'groups',
+    label: 'Groups',
+    wideOnly: true,
+    cell: topic => (topic.groupCount > 0 || groupsComplete ? <Readers topic={topic} /> : <Figure value={null} />),
+  },
+  {
+    id: 'lag',
+    label: 'Lag',
+    ...figure,
+    cell: topic => (topic.groupCount > 0 || !groupsComplete) && <LagRecords of={topic} />,
+  },
 ]
 
 export function TopicList() {
   const [filter] = useParam('q')
   const internal = useParam('internal')[0] === 'true'
-  const listing = useListing<TopicSummaries, TopicSummary>('topics', columns, { internal })
+  const listing = useListing<TopicSummaries, TopicSummary>('topics', columnsFor(true), { internal })
   const [isCreating, setCreating] = useState(false)
   const { data } = listing
+  const maySee = useMaySee()
   const create = data?.mayCreate && (
     <Button kind="primary" icon="plus" changes onClick={() => setCreating(true)}>
       Create topic
@@ -93,7 +109,7 @@ export function TopicList() {
             <Card flush>
               <Table
                 label="Topics"
-                columns={columns}
+                columns={columnsFor(groupsComplete)}
                 rows={topics}
                 rowKey={({ id }) => id}
                 sort="name"
@@ -103,6 +119,12 @@ export function TopicList() {
               />
               <Pages total={total} />
             </Card>
+            {total > 0 && (
+              <p class="muted small">
+                Records are counted by offsets, so transaction markers and what compaction has removed count too.
+                {maySee && ` Groups and lag cover the groups${maySee}.`}
+              </p>
+            )}
           </>
         )}
       </Loaded>

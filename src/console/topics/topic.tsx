@@ -2,10 +2,10 @@
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
-import { apiPath } from '../core/api.ts'
 import { ago, byteRate, bytes, count, dateTime, plural, rate } from '../core/format.ts'
-import { useApi } from '../core/load.ts'
+import { useSummary } from '../core/load.ts'
 import { href, type Params } from '../core/router.ts'
+import { useMaySee } from '../core/session.ts'
 import { type TopicTab, topicTabs } from '../core/subjects.ts'
 import { TrafficCharts } from '../overview/charts.tsx'
 import { Button } from '../ui/button.tsx'
@@ -17,7 +17,7 @@ import { behind, lagTone, None } from './lag.tsx'
 import { everyMs } from './listing.tsx'
 import { PartitionsTab } from './partitions.tsx'
 import { AddPartitionsDialog, DeleteTopicDialog, type TopicDialogProps, TrimDialog } from './topic-changes.tsx'
-import { isUnwritten, TopicBadges } from './topic-list.tsx'
+import { isUnwritten, recordCount, TopicBadges } from './topic-list.tsx'
 
 const parent = { label: 'Topics', href: href(['topics']) }
 
@@ -30,7 +30,7 @@ const ownTabs: readonly TopicTab[] = [
 
 export function TopicPage({ params }: { readonly params: Params }) {
   const name = params['name'] as string
-  const loading = useApi<TopicDetails>(apiPath(['summaries', 'topics', name]), { everyMs })
+  const loading = useSummary<TopicDetails>(['topics', name], {}, { everyMs })
   const topic = loading.data
   if (loading.problem?.code === 'UNKNOWN_TOPIC') {
     return (
@@ -70,11 +70,12 @@ export function TopicPage({ params }: { readonly params: Params }) {
 function Figures({ topic }: { readonly topic: TopicDetails }) {
   const { groupCount, groupsComplete, lastWriteMs } = topic
   const replicas = topic.diskless ? 'in the object store' : plural(topic.replicationFactor, 'replica')
-  const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? 'no groups' : 'groups not known'
+  const none = `no groups${useMaySee()}`
+  const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? none : 'groups not known'
   return (
     <div class="compact-stats">
       <Stats>
-        <Stat label="Records" value={count(topic.records)} note={plural(topic.partitions, 'partition')} />
+        <Stat label="Records" value={recordCount(topic, count)} note={plural(topic.partitions, 'partition')} />
         <Stat label="Size" value={bytes(topic.bytes)} note={replicas} />
         <Stat label="In" value={rate(topic.recordsInPerSecond)} note={byteRate(topic.bytesInPerSecond)} />
         <Stat label="Out" value={byteRate(topic.bytesOutPerSecond)} note={readers} />

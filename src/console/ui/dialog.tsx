@@ -43,9 +43,14 @@ export function FormDialog({ action, onSubmit, danger, disabled = false, childre
       if ((await onSubmit()) !== false) props.onClose()
     })
   }
+  // Enter in a field would destroy something before the user has seen the preview for the new value.
+  const holdEnter = (event: KeyboardEvent) => {
+    const isInField = event.target instanceof HTMLInputElement && event.target.closest('.confirmation') === null
+    if (danger && event.key === 'Enter' && isInField) event.preventDefault()
+  }
   return (
     <Modal {...props}>
-      <form onSubmit={submit}>
+      <form onSubmit={submit} onKeyDown={holdEnter}>
         <div class="dialog-body">{children}</div>
         <div class="dialog-foot">
           <ProblemNotice problem={problem} />
@@ -73,7 +78,9 @@ export function ConfirmDialog({ typed, disabled = false, children, ...props }: C
     <FormDialog {...props} danger disabled={disabled || !isConfirmed}>
       {children}
       {typed !== undefined && (
-        <Input label={`Type ${visible(typed)} to confirm`} value={text} onChange={setText} mono autofocus />
+        <div class="confirmation">
+          <Input label={`Type ${visible(typed)} to confirm`} value={text} onChange={setText} mono />
+        </div>
       )}
     </FormDialog>
   )

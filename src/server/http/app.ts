@@ -10,7 +10,7 @@ import { sleep } from '../../io/clock.ts'
 import { withRealTicks } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { Waits } from '../net/waits.ts'
-import { headersOf } from './answer.ts'
+import { headersOf, isFromConsole } from './answer.ts'
 import { apiRoutes, type Route, routeRules } from './api.ts'
 import type { Callers } from './callers.ts'
 import { packed, takesGzip } from './gzip.ts'
@@ -87,7 +87,7 @@ async function startFastify({ subject, reads, waits, callers, pace, onFault }: A
       const refusal = showsRecords ? permissionsOf().records : null
       if (refusal !== null) return refuse(reply, refusal)
       const caller = await (isPublic ? callers.identify(raw) : callers.of(raw))
-      refuseStrangers(subject, caller, path, rule)
+      refuseStrangers(subject, caller, isFromConsole(raw) ? 'this' : path, rule)
       const seen = seenBy(subject, caller)
       const wait = new RequestWait(waits, raw)
       try {

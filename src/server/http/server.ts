@@ -70,6 +70,8 @@ export interface WritePath {
 export interface Pages {
   wants(request: IncomingMessage, path: string): boolean
   serve(request: IncomingMessage, response: ServerResponse, path: string): void
+  /** In words for a person, not as JSON. */
+  explain(response: ServerResponse, refusal: Problem): void
 }
 
 /** The routes that change something. They get only requests that `WriteGuard` has let pass, and have limits of their own. */
@@ -344,7 +346,9 @@ export class HttpServer {
   #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
     const pages = this.#options.consoleMode === 'off' ? undefined : this.#options.pages
     const refusal = this.#refusalOf(request, asked)
-    if (refusal !== null) refuse(request, response, refusal)
+    const isPageRefused = refusal?.code === 'FOREIGN_HOST' && pathOf(request) === '/' && pages?.wants(request, '/')
+    if (isPageRefused) pages?.explain(response, refusal)
+    else if (refusal !== null) refuse(request, response, refusal)
     else if (request.method === 'OPTIONS') response.writeHead(204, { allow: methods }).end()
     else if (isHealth) this.#answerHealth(request, response)
     else if (pages?.wants(request, pathOf(request))) pages.serve(request, response, pathOf(request))

@@ -25,9 +25,18 @@ export function takeTarget(request: IncomingMessage): Asked | { readonly refusal
   if (hosts.length > 1) return { refusal: manyHosts }
   if (host === undefined && httpVersion === '1.1') return { refusal: noHost }
   if (host !== undefined && host !== '' && hostOf(host) === null) return { refusal: badHost }
-  if (url.startsWith('/') || url === '*') return { host }
+  if (url.startsWith('/') || url === '*') {
+    request.url = withDotNames(url)
+    return { host }
+  }
   const [, authority, path = ''] = /^http:\/\/([^/?#]+)([/?].*)?$/i.exec(url) ?? []
   if (authority === undefined || hostOf(authority) === null) return { refusal: badTarget }
-  request.url = path.startsWith('/') ? path : `/${path}`
+  request.url = withDotNames(path.startsWith('/') ? path : `/${path}`)
   return { host: authority }
+}
+
+/** Browsers cannot send the names `.` and `..` in a path, so they put `%FF` in front. That is not UTF-8, so no name begins with it. */
+function withDotNames(url: string): string {
+  if (!url.includes('/%FF.')) return url
+  return url.replace(/^(\/api\/v1\/[^?]*\/)%FF(\.\.?)(?=[/?]|$)/, (_, head, dots) => head + '%2E'.repeat(dots.length))
 }

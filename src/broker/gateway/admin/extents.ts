@@ -1,28 +1,30 @@
 /** How far partitions reach and how large topics are, as their leaders say. Without a leader's word, neither is known. */
-import { type NodeId, topicIdText } from '../../../base/ids.ts'
-import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import { topicIdText } from '../../../base/ids.ts'
+import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
 import type { PartitionView } from '../leader-offsets.ts'
 import type { Overview } from '../overview.ts'
 import type { PartitionSummary, TopicSize } from './types.ts'
 
 export interface ExtentParts {
   readonly overview: Overview
-  readonly nodeId: NodeId
+  readonly node: Pick<Storage, 'nodeId' | 'isLeased'>
 }
 
 /** Lacks the partitions whose leader is missing or did not respond. */
 export type Extents = ReadonlyMap<PartitionStore, PartitionView>
 
 export async function extentsOf(
-  { overview, nodeId }: ExtentParts,
+  { overview, node }: ExtentParts,
   partitions: readonly PartitionStore[],
 ): Promise<Extents> {
   const views = await overview.partitions(partitions)
   const extents = new Map<PartitionStore, PartitionView>()
   for (const [i, partition] of partitions.entries()) {
     const view = views[i] ?? partition
+    // Without a lease, this node may have been replaced as the leader.
+    const leads = partition.leader === node.nodeId && partition.isReady && (node.isLeased || partition.isIrreplaceable)
     // The overview falls back on this node's own replica, which may be far behind or empty.
-    if (view !== partition || (partition.leader === nodeId && partition.isReady)) extents.set(partition, view)
+    if (view !== partition || leads) extents.set(partition, view)
   }
   return extents
 }

@@ -131,7 +131,8 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
         return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...backlogOf(counts) }
       const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
       if (offset === null || place.end === null) return { ...place, offset, jobs: null, ...unknownLag }
-      const lag = Math.max(place.end - offset, 0)
+      // Unlike in Kafka's tools, deleted records do not count: the group will never get them.
+      const lag = Math.max(place.end - Math.max(offset, place.start ?? 0), 0)
       return { ...place, offset, jobs: null, lag, lagSeconds: lag === 0 ? 0 : lagSeconds }
     })
     const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null

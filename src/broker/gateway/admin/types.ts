@@ -1,7 +1,7 @@
 /** What `/api/v1` says of topics, groups and queues, and the changes that it takes. Null always means that a figure is not known. */
 
 export interface Lag {
-  /** Records that a group has not committed; of a queue, its unfinished jobs. */
+  /** Records that a group has not committed, without those deleted from the log's start; of a queue, its unfinished jobs. */
   readonly lag: number | null
   /** The age of the oldest of them. */
   readonly lagSeconds: number | null

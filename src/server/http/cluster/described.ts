@@ -22,6 +22,7 @@ import type {
   Chain,
   ChainSegment,
   DrainChange,
+  DrainPreview,
   Health,
   History,
   Listeners,
@@ -75,6 +76,10 @@ const listeners: Schema<Listeners> = object({
       clientCertificate: boolean('Whether a client must present one.'),
       mechanisms: array(string(), 'Empty if clients do not use SASL.'),
     }),
+  ),
+  otherNodes: array(
+    object({ id: integer(), http: string() }),
+    'Their HTTP addresses. Empty without DESCRIBE on the cluster.',
   ),
 })
 
@@ -179,6 +184,7 @@ const storeCost: Schema<StoreCost> = object({
   ),
 })
 
+const drainPreview: Schema<DrainPreview> = object({ refusal: nullable(string('Why a drain would be refused now.')) })
 const drainChange: Schema<DrainChange> = object({ node: integer(), state: string(), changed: boolean() })
 
 const ownTopics = 'Covers the topics and groups that the caller may describe.'
@@ -236,6 +242,12 @@ export const clusterOperations: Operations = {
     summary: 'What the object store costs in 30 days',
     description: `${describesCluster} \`cost\` is null without an object store.`,
     response: storeCost,
+  },
+  'GET /api/v1/cluster/nodes/:id/drain': {
+    id: 'previewDrain',
+    summary: 'Whether a node can be drained',
+    description: 'Needs ALTER on the cluster.',
+    response: drainPreview,
   },
   'PUT /api/v1/cluster/nodes/:id/drain': {
     id: 'drainNode',

@@ -2,15 +2,16 @@
 import type { NodeId } from '../../../base/ids.ts'
 import { nodeFactsApi } from '../../../broker/activity/messages.ts'
 import { changeNode } from '../../../broker/admin/node-departures.ts'
+import { whyNotState } from '../../../cluster/departures.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
-import type { ReadCall } from '../read-route.ts'
+import type { PathParams, ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
 import { objectIn } from '../writes/fields.ts'
 import { type Reply, refusedReply, type WriteCall } from '../writes/route.ts'
 import { ratesOf } from './overview.ts'
-import type { DrainChange, Nodes } from './types.ts'
+import type { DrainChange, DrainPreview, Nodes } from './types.ts'
 
 export async function describeNodes({ broker, engine }: Seen, { query }: ReadCall): Promise<Nodes> {
   parametersIn(query, [])
@@ -25,6 +26,14 @@ export async function describeNodes({ broker, engine }: Seen, { query }: ReadCal
   return { stateless: engine().node.metadata.isStateless, nodes }
 }
 
+const nodeIdIn = (params: PathParams) => integerIn(params['id'], 'the node id', 0, 2 ** 31 - 1) as NodeId
+
+export async function previewDrain({ engine }: Seen, { params, query }: ReadCall): Promise<DrainPreview> {
+  parametersIn(query, [])
+  const change = { do: 'setNodeState', nodeId: nodeIdIn(params), state: 'draining' } as const
+  return { refusal: whyNotState(engine().node.metadata, change)?.message ?? null }
+}
+
 const refusals: Partial<Readonly<Record<KafkaErrorName, readonly [ProblemCode, hint: string]>>> = {
   CLUSTER_AUTHORIZATION_FAILED: ['NOT_ALLOWED', 'it needs an ACL that allows ALTER on the cluster'],
   BROKER_ID_NOT_REGISTERED: ['UNKNOWN_NODE', '/api/v1/cluster lists the nodes'],
@@ -33,7 +42,7 @@ const refusals: Partial<Readonly<Record<KafkaErrorName, readonly [ProblemCode, h
 
 export async function changeDrain(action: 'drain' | 'undrain', { gateway, params, body }: WriteCall): Promise<Reply> {
   objectIn(body ?? {}, 'the body', [])
-  const nodeId = integerIn(params['id'] ?? '', 'the node id', 0, 2 ** 31 - 1) as NodeId
+  const nodeId = nodeIdIn(params)
   const result = await gateway.withContext(action, context => changeNode(context, { nodeId, action }))
   const { error } = result
   if (error === 'NONE') {

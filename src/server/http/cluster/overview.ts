@@ -4,10 +4,12 @@ import { join } from 'node:path'
 import { accessRules } from '../../../broker/access/api-permissions.ts'
 import { clusterHistory } from '../../../broker/activity/history.ts'
 import { type Point, slotMs } from '../../../broker/activity/ring.ts'
+import { hostSeen } from '../../../cluster/metadata.ts'
 import { type ClusterProblem, metadataBehind, statusOf } from '../../../engine/api/cluster-findings.ts'
 import type { Topic, Traffic } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { viewCluster, viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
+import { addressText } from '../../../platform/sockets/address.ts'
 import { packageFolder } from '../../../platform/version.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
@@ -92,10 +94,16 @@ export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<
   }
 }
 
-export async function describeListeners({ clientSettings }: Seen, { query }: ReadCall): Promise<Listeners> {
+export async function describeListeners(seen: Seen, { query }: ReadCall): Promise<Listeners> {
   parametersIn(query, [])
   const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
-  return { command, createsTopics: false, listeners: [], ...clientSettings?.() }
+  const engine = seen.engine()
+  const others = maySeeCluster(seen) ? engine.nodes().filter(({ nodeId }) => nodeId !== engine.nodeId) : []
+  const otherNodes = others.flatMap(({ nodeId: id, addresses }) => {
+    const address = addresses.find(({ name }) => name === 'http')
+    return address ? { id, http: addressText({ host: hostSeen(address, 'localhost'), port: address.port }) } : []
+  })
+  return { command, createsTopics: false, listeners: [], ...seen.clientSettings?.(), otherNodes }
 }
 
 export const ratesOf = ({ recordsIn, bytesIn, bytesOut }: Traffic): Rates => ({

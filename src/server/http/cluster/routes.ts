@@ -1,8 +1,9 @@
 /** The routes behind the console's overview, chain and cluster screens. */
+import { accessRules } from '../../../broker/access/api-permissions.ts'
 import type { ReadRoutes } from '../read-route.ts'
 import type { WriteRoutes } from '../writes/route.ts'
 import { describeChain } from './chain.ts'
-import { changeDrain, describeNodes } from './nodes.ts'
+import { changeDrain, describeNodes, previewDrain } from './nodes.ts'
 import { describeHealth, describeHistory, describeListeners } from './overview.ts'
 import { clusterRule } from './selection.ts'
 import { describeStoreCost } from './store-cost.ts'
@@ -20,6 +21,8 @@ export const reads: ReadRoutes = {
     run: describeListeners,
   },
   '/api/v1/cluster/nodes': { rule: clusterRule, run: describeNodes },
+  // Its refusal names topics, as that of the drain does.
+  '/api/v1/cluster/nodes/:id/drain': { rule: accessRules.unregisterBroker, run: previewDrain },
   '/api/v1/cluster/store-cost': { rule: clusterRule, run: describeStoreCost },
 }
 

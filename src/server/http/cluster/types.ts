@@ -61,6 +61,8 @@ export interface Listeners {
   readonly command: string
   readonly createsTopics: boolean
   readonly listeners: readonly ClientListener[]
+  /** With their HTTP addresses. Empty for a caller who may not describe the cluster. */
+  readonly otherNodes: readonly { readonly id: number; readonly http: string }[]
 }
 
 export interface ChainSegment {
@@ -112,7 +114,16 @@ export interface Chain {
 }
 
 export interface NodeEvent {
-  readonly kind: 'joined' | 'started' | 'down' | 'controller' | 'draining' | 'undrained' | 'lost' | 'removed'
+  readonly kind:
+    | 'joined'
+    | 'started'
+    | 'returned'
+    | 'down'
+    | 'controller'
+    | 'draining'
+    | 'undrained'
+    | 'lost'
+    | 'removed'
   readonly atMs: number
   readonly node: number
 }
@@ -171,6 +182,11 @@ export interface StoreCost {
   } | null
 }
 
+export interface DrainPreview {
+  /** Why a drain would be refused now. */
+  readonly refusal: string | null
+}
+
 export interface DrainChange {
   readonly node: number
   readonly state: string
@@ -200,7 +216,7 @@ export interface ClusterNode {
   readonly voter: boolean
   readonly rack: string | null
   readonly roles: readonly string[]
-  readonly doors: { readonly kafka?: string | null }
+  readonly doors: { readonly kafka?: string | null; readonly http?: string | null }
   readonly leads: number
   readonly copies: number
   readonly behind: number

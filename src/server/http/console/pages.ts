@@ -5,7 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RateLimitedLog } from '../../logging/log.ts'
 import { refuse } from '../answer.ts'
-import { problem } from '../problem.ts'
+import { type Problem, problem, problemStatus } from '../problem.ts'
 
 const folder = '/console/'
 
@@ -46,6 +46,11 @@ export function consolePages(log: RateLimitedLog) {
         const hint = "see the broker's log; in a checkout, run 'npm install' with the development dependencies"
         refuse(request, response, problem('FAILED', what, hint))
       })
+    },
+    explain(response: ServerResponse, { code, message, hint }: Problem): void {
+      const headers = { ...commonHeaders, 'content-type': 'text/plain; charset=utf-8', connection: 'close' }
+      response.writeHead(problemStatus[code], headers)
+      response.end(`The tidelog console cannot be shown: ${message} (${code}).\n\nTo open it, ${hint}.\n`)
     },
   }
 }

@@ -25,7 +25,9 @@ const total = integer('How many entries match, on all pages.')
 const groupType = oneOf(['classic', 'consumer', 'share', 'streams'])
 
 const lag = {
-  lag: count('Records after the committed offsets; of a queue, its unfinished jobs. Null if not known.'),
+  lag: count(
+    'Records after the committed offsets and the start of the log; of a queue, its unfinished jobs. Null if not known.',
+  ),
   lagSeconds: nullable(number('The age of the oldest of them.')),
 }
 
@@ -34,6 +36,7 @@ const window = {
   limit: { ...pageQuery.limit, maximum: 1_000, default: 100 },
 }
 const contains = string('Only names that contain this text, in any case.')
+const recent = boolean('For polling: where there are many groups, their figures may be up to 30 seconds old.')
 const sortedBy = (names: readonly string[]) => oneOf(names, 'A minus sorts downwards. Unknown figures come last.')
 
 const topicFields = {
@@ -223,13 +226,14 @@ export const topicOperations: Operations = {
     id: 'listTopicSummaries',
     summary: 'Topics with their size, rates, last write, groups and lag',
     description: 'Only the topics and groups that the client may describe are listed or counted.',
-    query: { contains, internal: boolean('Include internal topics.'), sort: sortedBy(topicOrders), ...window },
+    query: { contains, internal: boolean('Include internal topics.'), sort: sortedBy(topicOrders), recent, ...window },
     response: topicSummaries,
   },
   'GET /api/v1/summaries/topics/:name': {
     id: 'getTopicSummary',
     summary: "A topic's summary, and what the client may do with it",
     description: 'Needs Describe on the topic.',
+    query: { recent },
     response: topicDetails,
   },
   'POST /api/v1/topics': {
@@ -299,6 +303,7 @@ export const topicOperations: Operations = {
       kind: oneOf(groupKinds),
       topic: string('Only the groups that read this topic, with their lag in it.'),
       sort: sortedBy(groupOrders),
+      recent,
       ...window,
     },
     response: groupSummaries,

@@ -27,7 +27,7 @@ const quotas = ['request_percentage'] as const
 
 export const reads: ReadRoutes = {
   '/api/v1/summaries/topics': { rule, run: (seen, { query }) => listTopics(seen, query) },
-  '/api/v1/summaries/topics/:name': { rule, run: (seen, { params }) => describeTopic(seen, params.name) },
+  '/api/v1/summaries/topics/:name': { rule, run: (seen, { params, query }) => describeTopic(seen, params.name, query) },
   '/api/v1/topics/:name/partitions': {
     rule,
     run: (seen, { params, query }) => listPartitions(seen, params.name, query),

@@ -1,7 +1,9 @@
 /** The rows of the console's lists of topics and groups, and the head of each one's page. */
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
+import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
 import { groupLags, groupPositions, type LagParts } from '../../../broker/gateway/admin/group-lags.ts'
+import { RecentLags } from '../../../broker/gateway/admin/recent-lags.ts'
 import { done } from '../../../broker/gateway/admin/requests.ts'
 import type {
   GroupDetails,
@@ -14,6 +16,7 @@ import type {
 } from '../../../broker/gateway/admin/types.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import type { Query } from '../paging.ts'
@@ -41,11 +44,11 @@ const namedInRowMax = 3
 const stepMax = 500
 
 export function lagPartsOf(seen: Seen): LagParts {
-  return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, nodeId: seen.engine().nodeId }
+  return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, node: seen.engine() }
 }
 
 export async function listTopics(seen: Seen, given: Query): Promise<TopicSummaries> {
-  const query = parametersIn(given, ['contains', 'internal', 'sort', 'skip', 'limit'])
+  const query = parametersIn(given, ['contains', 'internal', 'sort', 'recent', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', topicOrders)]
   const withInternal = flagIn(query.internal, 'internal')
   const matches = matcherOf(query.contains)
@@ -55,7 +58,11 @@ export async function listTopics(seen: Seen, given: Query): Promise<TopicSummari
     .filter(({ name, internal }) => (withInternal || !internal) && matches(name))
   // In order of name, only the page has to be summed up.
   const isByName = order === 'name' || order === '-name'
-  const { rows, groupsComplete } = await summarize(seen, isByName ? within(byName(all, order), window) : all)
+  const { rows, groupsComplete } = await summarize(
+    seen,
+    isByName ? within(byName(all, order), window) : all,
+    flagIn(query.recent, 'recent'),
+  )
   const topics = isByName ? rows : within(rows.sort(byFigure(order)), window)
   const facts = await fromContext(seen, ({ parts: { access, configs }, principal }) => ({
     mayCreate:
@@ -66,9 +73,10 @@ export async function listTopics(seen: Seen, given: Query): Promise<TopicSummari
   return { topics, total: all.length, groupsComplete, ...facts }
 }
 
-export async function describeTopic(seen: Seen, name: string): Promise<TopicDetails> {
+export async function describeTopic(seen: Seen, name: string, query: Query): Promise<TopicDetails> {
+  const acceptsRecent = flagIn(parametersIn(query, ['recent']).recent, 'recent')
   const topic = await topicOf(seen, name)
-  const { rows, groupsComplete } = await summarize(seen, [topic])
+  const { rows, groupsComplete } = await summarize(seen, [topic], acceptsRecent)
   const gateway = seen.gateway()
   const may = {
     addPartitions: gateway.refusal(accessRules.createPartitions, name) === null,
@@ -90,22 +98,22 @@ export async function listPartitions(seen: Seen, name: string, query: Query): Pr
 }
 
 export async function listGroups(seen: Seen, given: Query): Promise<GroupSummaries> {
-  const query = parametersIn(given, ['contains', 'kind', 'topic', 'sort', 'skip', 'limit'])
+  const query = parametersIn(given, ['contains', 'kind', 'topic', 'sort', 'recent', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', groupOrders)]
   const kind = choiceIn(query.kind, 'kind', groupKinds)
   const matches = matcherOf(query.contains)
-  const parts = lagPartsOf(seen)
-  const { isComplete, groups } = await parts.overview.allGroups()
+  const { isComplete, groups } = await seen.see().allGroups()
   const all = groups.filter(
     ({ groupId, type }) => matches(groupId) && (kind === 'all' || (type === 'share') === (kind === 'queues')),
   )
   const { topic } = query
+  const acceptsRecent = flagIn(query.recent, 'recent')
   const isByName = order === 'name' || order === '-name'
   if (topic === undefined && isByName) {
-    const page = await groupLags(parts, within(byName(all, order), window))
+    const page = await lagsOf(seen, within(byName(all, order), window), acceptsRecent)
     return { groups: page.map(groupRow), total: all.length, complete: isComplete }
   }
-  const lags = await groupLags(parts, all)
+  const lags = await lagsOf(seen, all, acceptsRecent)
   const matching = topic === undefined ? lags : lags.flatMap(group => inTopic(group, topic) ?? [])
   const rows = isByName ? byName(matching, order) : matching.sort(byFigure(order))
   const complete = isComplete && (topic === undefined || lags.every(isReported))
@@ -132,13 +140,13 @@ export async function describeGroup(seen: Seen, id: string): Promise<GroupDetail
   return { ...group, deadLetterTopic: isShown ? name : null, may }
 }
 
-async function summarize(seen: Seen, topics: readonly Topic[]) {
+async function summarize(seen: Seen, topics: readonly Topic[], acceptsRecent: boolean) {
   const parts = lagPartsOf(seen)
   const partitions = topics.flatMap(topic => topic.partitions)
   const [extents, activity, { readers, groupsComplete }] = await Promise.all([
     extentsOf(parts, partitions),
     seen.broker().activity.ofTopics(topics),
-    readersOf(parts),
+    readersOf(seen, acceptsRecent),
   ])
   const rows: TopicSummary[] = []
   let steps = 0
@@ -159,11 +167,28 @@ async function summarize(seen: Seen, topics: readonly Topic[]) {
 const noActivity = { recordsInPerSecond: null, bytesInPerSecond: null, bytesOutPerSecond: null, lastWriteMs: null }
 
 /** By topic. */
-async function readersOf(parts: LagParts) {
-  const { isComplete, groups } = await parts.overview.allGroups()
-  const lags = await groupLags(parts, groups)
+async function readersOf(seen: Seen, acceptsRecent: boolean) {
+  const { isComplete, groups } = await seen.see().allGroups()
+  const lags = await lagsOf(seen, groups, acceptsRecent)
   const pairs = lags.flatMap(({ id, topics }) => topics.map(one => ({ id, ...one })))
   return { readers: Map.groupBy(pairs, ({ topic }) => topic), groupsComplete: isComplete && lags.every(isReported) }
+}
+
+const recentLags = new WeakMap<Broker, RecentLags>()
+
+function lagsOf(seen: Seen, listed: readonly ListedGroup[], acceptsRecent: boolean): Promise<GroupLag[]> {
+  const parts = lagPartsOf(seen)
+  const { principal, alias, clientHost } = seen.caller
+  const recent = recentLags.get(seen.broker()) ?? new RecentLags()
+  recentLags.set(seen.broker(), recent)
+  return recent.of({
+    caller: JSON.stringify([principal, alias, clientHost]),
+    listed,
+    maySee: topic => parts.overview.topic(topic) !== null,
+    acceptsRecent,
+    nowMs: seen.clock.monotonicMs(),
+    ask: groups => groupLags(parts, groups),
+  })
 }
 
 const isReported = ({ members }: GroupLag) => members !== null
