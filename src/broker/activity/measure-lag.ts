@@ -18,7 +18,7 @@ export interface LagParts {
   readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly LogRange[] | null>
 }
 
-interface LogRange {
+export interface LogRange {
   readonly start: number
   readonly end: number
 }
