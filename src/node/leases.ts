@@ -34,6 +34,8 @@ const earlyShare = 0.75
 export interface LeasePorts {
   /** The node is idle, or one of the learners, which may be many. */
   readonly mayRenewSeldom: () => boolean
+  /** At the leader: for how long no majority has confirmed that it leads. */
+  readonly unconfirmedMs: () => number
   readonly onLease: (untilMs: number) => void
   /** Said again with each grant. */
   readonly onFull: (nodes: readonly NodeId[]) => void
@@ -125,7 +127,9 @@ export class Leases {
     this.#noteRoom(withSender(this.#full, isFull), withSender(this.#wereFull, wasFull))
     const knownThrough = Math.max(applied, this.#inheritedIndex)
     const balance = load === null ? null : this.#ports.onLoad(from.nodeId, load)
-    const grant = { incarnation, sentAtMs, knownThrough, full: this.#full, wereFull: this.#wereFull, balance }
+    // A successor waits a session from its election, which may be just after this leader's last confirmation.
+    const sinceMs = sentAtMs - this.#ports.unconfirmedMs()
+    const grant = { incarnation, sentAtMs: sinceMs, knownThrough, full: this.#full, wereFull: this.#wereFull, balance }
     if (from.nodeId === peer.nodeId) this.granted(grant)
     else this.#node.tell(from.nodeId, { type: 'granted', ...grant })
   }

@@ -87,6 +87,7 @@ export class Node implements NodeView {
     this.#raft = new RaftDriver({
       self: { nodeId: identity.nodeId, diskId: identity.diskId },
       settings: settings.raft,
+      clock: ports.clock,
       restored: raft,
       initialMembership,
       machine: {
@@ -138,6 +139,7 @@ export class Node implements NodeView {
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
     this.#leases = new Leases(this, this.#proposals, {
       mayRenewSeldom: () => this.#ticker.isResting || !isVoter(this.#raft.membership, this.peer),
+      unconfirmedMs: () => this.#raft.unconfirmedMs,
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
       onFull: nodes => this.#chain.feed({ type: 'full', nodes }),
       meter: this.load,

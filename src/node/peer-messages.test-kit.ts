@@ -186,7 +186,7 @@ const ownMessages: Fields<OwnMessage> = {
   }),
   granted: fc.record({
     incarnation: count,
-    sentAtMs: fc.double({ min: 0, noNaN: true }),
+    sentAtMs: fc.double({ noNaN: true }),
     knownThrough: count,
     full: fc.array(nodeId, { maxLength: 3 }),
     wereFull: fc.array(nodeId, { maxLength: 3 }),

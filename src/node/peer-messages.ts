@@ -44,6 +44,7 @@ export type PeerMessage =
   | {
       readonly type: 'granted'
       readonly incarnation: number
+      /** The lease counts from here: the renewal's time, less the age of the leader's last confirmation by a majority. */
       readonly sentAtMs: number
       readonly knownThrough: number
       readonly full: readonly NodeId[]

@@ -10,6 +10,7 @@
 import type { LogIndex, NodeId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import { type RaftStatus, statusOf } from '../cluster/raft-status.ts'
+import type { Clock } from '../io/clock.ts'
 import { appliedOf, createRaft, isLeader, leaderOf, membershipOf, type Raft, step } from '../raft/core.ts'
 import type { Effect, RaftEvent, RaftOptions, RefusalReason, Role, Snapshot, Token, Write } from '../raft/events.ts'
 import { contradictsCommitted } from '../raft/generations.ts'
@@ -18,6 +19,7 @@ import type { Member, Membership, MembershipChange } from '../raft/membership.ts
 import { isSound } from '../raft/message-check.ts'
 import type { Message } from '../raft/messages.ts'
 import type { RaftEntry } from '../raft/storage.ts'
+import { ConfirmedLead } from './confirmed-lead.ts'
 import type { RaftSave } from './ports.ts'
 
 /** What the entries are for, and who hears of the rest. */
@@ -40,6 +42,7 @@ export interface RaftMachine {
 
 export interface RaftDriverOptions extends Pick<RaftOptions, 'self' | 'settings' | 'restored' | 'initialMembership'> {
   readonly machine: RaftMachine
+  readonly clock: Clock
   readonly save: (save: RaftSave) => void
   readonly send: (message: Message) => void
   /** A fresh draw, from the least election timeout up to its double. */
@@ -69,6 +72,7 @@ export class RaftDriver {
   /** Until the core has taken or refused them. */
   readonly #asked = new Map<Token, OnRefused>()
   readonly #reads = new Map<Token, OnRead>()
+  readonly #confirmed: ConfirmedLead
   #applied: LogIndex
 
   constructor(options: RaftDriverOptions) {
@@ -76,6 +80,7 @@ export class RaftDriver {
     const { self, settings, restored, initialMembership, drawElectionTicks } = options
     this.#raft = createRaft({ self, settings, restored, initialMembership, electionTicks: drawElectionTicks() })
     this.#applied = appliedOf(this.#raft)
+    this.#confirmed = new ConfirmedLead(options.clock)
   }
 
   get status(): RaftStatus {
@@ -117,6 +122,12 @@ export class RaftDriver {
   get isAlone(): boolean {
     const [seat, ...others] = this.membership
     return others.length === 0 && seat?.role === 'voter' && this.#isSelf(seat)
+  }
+
+  /** Of a leader: for how long it may have been replaced without knowing it. The only voter cannot be. */
+  get unconfirmedMs(): number {
+    const hasRivals = this.membership.some(seat => seat.role === 'voter' && !this.#isSelf(seat))
+    return hasRivals ? Math.max(this.#options.clock.monotonicMs() - this.#confirmed.atMs, 0) : 0
   }
 
   start(): void {
@@ -181,7 +192,9 @@ export class RaftDriver {
     this.#isStepping = true
     try {
       for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) {
-        for (const effect of step(this.#raft, next)) this.#perform(effect)
+        const effects = step(this.#raft, next)
+        this.#confirmed.follow(this.#raft)
+        for (const effect of effects) this.#perform(effect)
       }
     } finally {
       this.#isStepping = false

@@ -12,8 +12,9 @@
  * leader knew, and counts once the holder knows that too: else a node that was away, and whose segments were recovered
  * meanwhile, would go on with them as soon as it is heard again.
  *
- * A new leader first grants everybody a full session. One that stalled does not count the time in which it could not have
- * received a renewal.
+ * A new leader first grants everybody a full session. Its predecessor may still be granting, so every grant is shortened by the
+ * time since a majority confirmed its leader. A leader that stalled does not count the time in which it could not have received
+ * a renewal.
  */
 import type { NodeId } from '../../base/ids.ts'
 

@@ -97,7 +97,6 @@ export class Witness {
   readonly #written = new Map<PartitionKey, Offset>()
   readonly #versions = new Map<PartitionKey, number>()
   readonly #requests = new Set<TopicId>()
-  #electedAtMs = 0
 
   constructor(hosts: readonly Host[], nowMs: () => number, trace: (line: () => string) => void) {
     this.#hosts = hosts
@@ -120,8 +119,7 @@ export class Witness {
   onRole(node: SimNode, role: Role, term: Term): void {
     if (role !== 'leader') return
     this.reached.elections += 1
-    this.#electedAtMs = this.#nowMs()
-    const who = `${node.member.nodeId}/${node.member.diskId}/${node.incarnation}`
+    const who = bootOf(node)
     const other = this.#leaders.get(term)
     if (other !== undefined && other !== who) this.report('two leaders', `term ${term}: ${other} and ${who}`)
     this.#leaders.set(term, who)
@@ -445,14 +443,15 @@ export class Witness {
 
   /**
    * A leader acts on the end of a lease: then it is over for its holder too, by clocks that run within the bound. Not judged
-   * when a leader before it may have granted more, or a clock was disturbed meanwhile.
+   * when a clock was disturbed meanwhile, or the leader has been replaced and can commit nothing.
    */
   onLeaseOver(leader: SimNode, lease: { nodeId: NodeId; incarnation: number }, tuning: ClusterTuning): void {
+    if (this.#leaders.get(Math.max(...this.#leaders.keys()) as Term) !== bootOf(leader)) return
     const { liveness, raft, raftTickMs } = tuning
     const host = this.#hosts.find(other => other.nodeId === lease.nodeId)
     const holder = host?.node ?? null
     if (host === undefined || holder?.incarnation !== lease.incarnation || holder.chain === null) return
-    const disturbedAtMs = Math.max(...this.#hosts.map(({ clock }) => clock.disturbedAtMs), this.#electedAtMs)
+    const disturbedAtMs = Math.max(...this.#hosts.map(({ clock }) => clock.disturbedAtMs))
     const quietMs = 2 * liveness.sessionMs + 4 * raft.electionTicks * raftTickMs
     const isStrange = this.#hosts.some(({ clock }) => Math.abs(clock.rate - 1) > liveness.driftMax)
     if (isStrange || this.#nowMs() - disturbedAtMs < quietMs) return
@@ -551,3 +550,5 @@ function droppedBefore(before: Partition | null, after: Partition): number {
   const dropped = before?.chain.findIndex(segment => segment.id === first) ?? 0
   return Math.max(0, dropped)
 }
+
+const bootOf = ({ member, incarnation }: SimNode) => `${member.nodeId}/${member.diskId}/${incarnation}`

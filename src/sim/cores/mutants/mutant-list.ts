@@ -299,6 +299,9 @@ export const clusterMutants: readonly ClusterMutant[] = [
       'return sessionMs * (1 - driftMax)',
     ),
   ]),
+  planted('cut-off-with-the-raft-leader', 'a leader without a majority grants whole leases', 3, [
+    { file: 'src/node/leases.ts', find: 'sentAtMs - this.#ports.unconfirmedMs()', replace: 'sentAtMs' },
+  ]),
   planted('quiet-hand-overs', 'a new leader takes everybody for dead', 21, [
     meta(
       'control/liveness.ts',

@@ -1,5 +1,6 @@
 /** Writers that are cut off from some of the others, in both directions or in one. */
 import type { NodeId } from '../../../base/ids.ts'
+import { grantedMs } from '../../../cluster/control/liveness.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isChain, type Stage, story } from './stage.ts'
 
@@ -79,6 +80,28 @@ const aloneWithItsClients = story(
     stage.promise(held() === 0, `${held()} requests wait at a writer that was replaced long ago`)
     cluster.heal([writer], stage.allBut(writer))
     stage.until('the writer of the past gives up', () => stage.writing(writer, open.id) === null)
+    stage.untilWritten()
+  },
+)
+
+const withTheRaftLeader = story(
+  'cut-off-with-the-raft-leader',
+  'a Raft leader that has yet to notice its lost majority grants no lease that outlasts its replacement',
+  prng => ({ tuning: { nodes: prng.pick([3, 5]) }, raft: { electionTicks: 20 } }),
+  stage => {
+    stage.begin()
+    const { writer, open, cluster } = stage
+    const minority = stage.everybody.length > 3 ? [writer, stage.prng.pick(stage.allBut(writer))] : [writer]
+    const majority = stage.allBut(...minority)
+    stage.leadAmong([stage.prng.pick(minority)])
+    stage.wait(stage.prng.between(0, 1000))
+    cluster.cut(minority, majority)
+    stage.until('the majority elects a leader', () => majority.some(nodeId => stage.node(nodeId)?.isLeader))
+    stage.wait(grantedMs(cluster.tuning.liveness))
+    const leased = minority.filter(nodeId => stage.node(nodeId)?.node.isLeased)
+    stage.promise(leased.length === 0, 'no lease of a former leader outlasts the session that its successor waits')
+    stage.untilGoesOn(open.id)
+    cluster.heal(minority, majority)
     stage.untilWritten()
   },
 )
@@ -209,6 +232,7 @@ export const cuts: readonly ClusterScenario[] = [
   fromMinority,
   withItsClients,
   aloneWithItsClients,
+  withTheRaftLeader,
   fromClients,
   fromWriter,
   toWriter,

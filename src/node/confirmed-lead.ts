@@ -1,0 +1,37 @@
+/**
+ * The latest time at which a Raft leader was certainly not replaced yet. The votes that elected it prove that for the start of its campaign, and a
+ * majority's responses to a round of heartbeats for the start of that round. The Raft core has no clock, so its driver keeps this.
+ *
+ * Bound: a leader whose rounds stay unconfirmed steps down within two election timeouts.
+ */
+
+import type { Clock } from '../io/clock.ts'
+import type { Raft } from '../raft/core.ts'
+
+export class ConfirmedLead {
+  /** Monotonic. It means nothing while the member does not lead. */
+  atMs = Number.NEGATIVE_INFINITY
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  /** The oldest first. */
+  #unconfirmed: { readonly round: number; readonly beganMs: number }[] = []
+  #round = 0
+  #campaignTerm = -1
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
+
+  /** After each step of the core, and before its messages are sent. */
+  follow({ role, term, leading: { round, roundConfirmed } }: Raft): void {
+    if (role === 'candidate' && term !== this.#campaignTerm) {
+      this.#campaignTerm = term
+      this.#unconfirmed = []
+      this.atMs = this.#clock.monotonicMs()
+    }
+    if (role !== 'leader') return
+    if (round > this.#round) this.#unconfirmed.push({ round, beganMs: this.#clock.monotonicMs() })
+    this.#round = round
+    while ((this.#unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= roundConfirmed)
+      this.atMs = this.#unconfirmed.shift()!.beganMs
+  }
+}
