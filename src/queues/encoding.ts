@@ -11,7 +11,7 @@ import { WireWriter } from '../wire/writer.ts'
 import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './details.ts'
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
-import type { Assignment, Change, Range, Totals } from './types.ts'
+import type { Assignment, Change, Range, Restart, Totals } from './types.ts'
 
 const version = 1
 const kinds = { change: 0, head: 1, page: 2 } as const
@@ -68,7 +68,11 @@ export function* decodeStateInSteps(parts: readonly Buffer[]): Generator<number,
   const { state, pageCount } = open('head', head, reader => {
     const state = new QueueState(readNumber(reader))
     state.totals = readTotals(reader)
-    return { state, pageCount: readNumber(reader) }
+    const pageCount = readNumber(reader)
+    const restarts: Restart[] = []
+    while (reader.remaining > 0) restarts.push({ ownerEpoch: readNumber(reader), start: readNumber(reader) })
+    state.restarts = restarts
+    return { state, pageCount }
   })
   if (pages.length !== pageCount)
     throw new TidelogError('CORRUPT', `the state of a queue has ${pages.length} pages instead of ${pageCount}`)
@@ -84,6 +88,10 @@ export function encodeHead(state: QueueState): Buffer {
     writer.varlong(state.frontier)
     writeTotals(writer, state.totals)
     writer.varlong(state.unfinished.pages.length)
+    for (const { ownerEpoch, start } of state.restarts) {
+      writer.varlong(ownerEpoch)
+      writer.varlong(start)
+    }
   })
 }
 

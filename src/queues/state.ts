@@ -6,7 +6,7 @@
 import { TidelogError } from '../base/errors.ts'
 import { DetailColumns, plain } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
-import type { Change, Details, Range, Summary, Totals } from './types.ts'
+import type { Change, Details, Range, Restart, Summary, Totals } from './types.ts'
 
 /** A change that adds more unfinished offsets than this was not made for this state. */
 const addedMax = 2 ** 32
@@ -14,6 +14,8 @@ const addedMax = 2 ** 32
 export class QueueState {
   frontier: number
   totals: Totals = { dead: 0, expired: 0 }
+  /** The oldest first. No change alters them. */
+  restarts: readonly Restart[] = []
   readonly unfinished = new OffsetSet()
   /** Only unfinished offsets have details. */
   readonly details = new DetailColumns()

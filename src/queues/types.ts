@@ -21,6 +21,12 @@ export interface Details {
 
 export type Assignment = Range & Details
 
+/** The queue was created or reset with this owner epoch, and has delivered every record from `start` on anew. */
+export interface Restart {
+  readonly ownerEpoch: number
+  readonly start: number
+}
+
 /** Counters since the queue began. They never fall. */
 export interface Totals {
   /** Records that were given up, with or without a dead letter, and not retried since. */

@@ -347,6 +347,14 @@ describe('in a cluster', () => {
     assert.equal((await at(1).get<T.DeadJobs>('groups/sms/dead')).jobs.length, 1)
     await at(3).ok('POST', 'groups/mail/reset', await at(2).get('groups/mail/reset?to=latest'))
     assert.partialDeepStrictEqual(await at(1).get('summaries/groups/mail'), { lag: 0 })
+    // A job stays dead until a reset delivers it again.
+    for (const [to, left] of [
+      ['latest', 1],
+      ['earliest', 0],
+    ] as const) {
+      await at(3).ok('POST', 'groups/sms/reset', await at(2).get(`groups/sms/reset?to=${to}`))
+      for (const node of [1, 2, 3]) assert.equal((await at(node).get<T.DeadJobs>('groups/sms/dead')).jobs.length, left)
+    }
   })
 
   test('what a lost leader had is unknown, not zero', async () => {

@@ -47,7 +47,8 @@ test("letters have Kafka's headers, go to the source partition modulo the count,
       `delivery.count=${count}`,
       `message=${message}`,
     ].map(text => `__dlq.errors.${text}`)
-  const origin = `tidelog-origin=${world.partition(3).topicId}:0`
+  const { queues } = await world.until(world.broker().queueStore.summaries(groupId))
+  const origin = `tidelog-origin=${world.partition(3).topicId}:0:${queues.find(({ partition }) => partition === 3)?.ownerEpoch}`
   assert.deepEqual(
     (await letters(world, 1)).map(({ key, value, headers }) => [
       `${key} ${value}`,
@@ -185,4 +186,36 @@ test('a letter outlasts any number of failed retries', async () => {
     await world.clock.run(31_000)
   }
   assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
+})
+
+test('a retry leaves alone the jobs that a reset has delivered again since they died', async () => {
+  await using world = await start()
+  const retry = () => world.until(world.queues().retry(groupId))
+  const finishAll = async (type: 'accept' | 'reject') => {
+    const taken = await world.take()
+    await world.acknowledge(taken, type)
+    await letters(world)
+    return valuesOf(taken)
+  }
+  await world.add(['stays dead', 'accepted', 'dies again'])
+  await finishAll('reject')
+  await world.reset(1)
+  await world.acknowledge(await world.take({ recordsMax: 1 }))
+  assert.deepEqual(await finishAll('reject'), ['dies again'])
+  // A later reset that delivers nothing neither hides the first one, nor takes the dead jobs away.
+  await world.reset(3)
+  await world.restart()
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 2 })
+  assert.deepEqual(await finishAll('accept'), ['stays dead', 'dies again'])
+})
+
+test('a retry leaves alone the jobs that a deleted and restarted group has accepted', async () => {
+  await using world = await start()
+  await world.add(['a'])
+  await world.acknowledge(await world.take(), 'reject')
+  await letters(world)
+  await world.until(world.broker().queueStore.deleteGroup(groupId))
+  await world.configure(group)
+  await world.acknowledge(await world.take())
+  assert.deepEqual(await world.until(world.queues().retry(groupId)), { error: 'NONE', retried: 0, skipped: 1 })
 })

@@ -6,10 +6,13 @@
  * required prefix and whose own config allows it.
  */
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
+import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
+import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Queue } from '../../queues/queue.ts'
+import { isRestartedSince } from '../../queues/restarts.ts'
 import type { DeadCause, DeadLetter } from '../../queues/types.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
@@ -32,6 +35,7 @@ interface Source {
   readonly groupId: string
   readonly partition: PartitionStore
   readonly leaderEpoch: number
+  readonly ownerEpoch: number
   readonly core: Queue
   readonly reader: QueueReader
   readonly config: ShareGroupConfig
@@ -46,11 +50,14 @@ export interface LetterAddress {
   readonly partition: number
   readonly offset: number
   /** Null for a letter that Kafka wrote. */
-  readonly origin: { readonly topicId: string; readonly leaderEpoch: number } | null
+  readonly origin: { readonly topicId: string; readonly leaderEpoch: number; readonly ownerEpoch: number } | null
 }
 
 const headerPrefix = '__dlq.errors.'
-/** Kafka's headers cannot tell a record from a later one with its offset, in a topic that was created again or has lost its tail. */
+/**
+ * Kafka's headers cannot tell a record from a later one with its offset, in a topic that was created again or has lost its tail. Nor do they
+ * say whether the queue was reset since.
+ */
 const originHeader = 'tidelog-origin'
 const enableConfig = 'errors.deadletterqueue.group.enable'
 /** Kafka's words, which programs that read letters may compare. */
@@ -162,7 +169,7 @@ export class DeadLetterWriter {
   }
 
   #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {
-    const { groupId, partition, leaderEpoch } = this.#source
+    const { groupId, partition, leaderEpoch, ownerEpoch } = this.#source
     const own = record?.headers.filter(({ key }) => !key.startsWith(headerPrefix) && key !== originHeader) ?? []
     const facts = {
       topic: this.#topicName,
@@ -179,7 +186,7 @@ export class DeadLetterWriter {
       headers: [
         ...own.map(({ key, value }) => [key, value] as const),
         ...Object.entries(facts).map(([name, value]) => [headerPrefix + name, String(value)] as const),
-        [originHeader, `${partition.topicId}:${leaderEpoch}`],
+        [originHeader, `${partition.topicId}:${leaderEpoch}:${ownerEpoch}`],
       ],
     }
   }
@@ -191,9 +198,27 @@ export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
   const originText = headers.findLast(({ key }) => key === originHeader)?.value?.toString() ?? ''
-  const [, topicId, leaderEpoch] = /^([0-9a-f]{32}):(\d{1,10})$/.exec(originText) ?? []
-  const origin = topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch) }
+  // A letter without an owner epoch counts as newer than every reset.
+  const [, topicId, leaderEpoch, ownerEpoch = Number.POSITIVE_INFINITY] =
+    /^([0-9a-f]{32}):(\d{1,10})(?::(\d{1,16}))?$/.exec(originText) ?? []
+  const origin =
+    topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch), ownerEpoch: Number(ownerEpoch) }
   return { groupId, topic, partition: Number(partition), offset: Number(offset), origin }
+}
+
+/**
+ * Tells whether a letter no longer stands for a dead job: its record is gone and another may have its offset, or a reset has delivered the
+ * record again. `queues` are the group's.
+ */
+export function outdatedAmong(queues: readonly StoredSummary[]): (topic: Topic, letter: LetterAddress) => boolean {
+  const restarts = new Map(queues.map(queue => [`${queue.topicId} ${queue.partition}`, queue.restarts]))
+  return (topic, { partition: index, offset, origin }) => {
+    const partition = topic.partitions[index]
+    if (partition === undefined || origin === null) return partition === undefined
+    const end = endOfFormerEpoch(partition, origin.leaderEpoch)
+    if (origin.topicId !== topic.id || (end !== null && offset >= end)) return true
+    return isRestartedSince(restarts.get(`${topic.id} ${index}`) ?? [], origin.ownerEpoch, offset)
+  }
 }
 
 /** Why the letter's record is dead, as the letter says. */

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Offset } from '../../base/ids.ts'
 import { groupId, QueueWorld, valuesOf } from './testing/queue-world.ts'
 
 /** An aborted record, its marker, a plain record and an open transaction. */
@@ -23,21 +22,13 @@ async function shareFetch(world: QueueWorld, partition: number): Promise<string[
   return acquired.ranges.map(({ firstOffset, lastOffset }) => `${firstOffset}-${lastOffset}`)
 }
 
-async function resetToStart(world: QueueWorld): Promise<void> {
-  const { queueStore } = world.broker()
-  const resets = [{ topicId: world.partition().topicId, partition: 0, start: 0 as Offset }]
-  const outcome = await world.until(queueStore.local.reset(groupId, true, () => resets))
-  assert.ok('fenced' in outcome)
-  await queueStore.tellLeaders(groupId, outcome.fenced)
-}
-
 test('a group that a take begins reads committed records, also after a restart and a reset', async () => {
   await using world = await QueueWorld.start()
   await addTransactions(world)
   assert.deepEqual(valuesOf(await world.take()), ['plain'])
   await world.restart()
   assert.deepEqual(await shareFetch(world, 0), ['2-2'])
-  await resetToStart(world)
+  await world.reset(0)
   await world.restart()
   assert.deepEqual(await shareFetch(world, 0), ['2-2'])
 })
@@ -61,7 +52,7 @@ test('a leader learns from a coordinator at another node that the group reads co
 test('a reset that creates the group leaves the choice to its first worker, even if it was counted before', async () => {
   await using world = await QueueWorld.start()
   await addTransactions(world)
-  await resetToStart(world)
+  await world.reset(0)
   await world.counts()
   assert.deepEqual(valuesOf(await world.take()), ['plain'])
 })

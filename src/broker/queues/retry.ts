@@ -6,18 +6,19 @@
  * A retry succeeds only when no earlier letter is left: one that has failed may still have some locked.
  */
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
+import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
-import { addressOf, type LetterAddress } from './dead-letters.ts'
+import { addressOf, outdatedAmong } from './dead-letters.ts'
 import { failureIn, type Leaders, leaderSilent } from './leaders.ts'
 import { withAction } from './messages.ts'
 
 export interface RetryParts {
   readonly storage: Storage
   readonly clock: Clock
+  readonly store: QueueStore
   readonly leaders: Leaders
   /** Null if the caller may read that topic. */
   refuseSource(topic: string): Failure | null
@@ -132,9 +133,14 @@ class Retry {
 
   /** Adds the letters that need no further retry to `handled`. */
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
-    const { storage, leaders, refuseSource } = this.#parts
+    const { storage, store, leaders, refuseSource } = this.#parts
+    if (letters.length === 0) return null
     // A letter is skipped for good if this node does not know its topic.
-    if (letters.length > 0 && !(await storage.catchUp())) return leaderSilent
+    if (!(await storage.catchUp())) return leaderSilent
+    const { error, queues } = await store.summaries(this.#groupId)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
+      return failure(error, `The coordinator of ${this.#groupId} does not respond; try again.`)
+    const isOutdated = outdatedAmong(queues)
     const named = new Map<string, Named>()
     for (const letter of letters) {
       const address = addressOf(letter)
@@ -147,7 +153,7 @@ class Retry {
       if (refusal !== null) return refusal
       const { partition, offset } = address
       const topic = storage.topicByName(address.topic)
-      if (topic === undefined || !hasRecord(topic, address)) {
+      if (topic === undefined || isOutdated(topic, address)) {
         this.skipped++
         handled.add(letter)
         continue
@@ -180,12 +186,4 @@ class Retry {
     const message = 'It was not stored which letters were retried; the next retry may repeat some.'
     return failureIn(response) ?? (code === undefined ? null : failure(kafkaErrorName(code), message))
   }
-}
-
-/** False if the letter's record is gone, and another may have its offset. */
-function hasRecord(topic: Topic, { partition: index, offset, origin }: LetterAddress): boolean {
-  const partition = topic.partitions[index]
-  if (partition === undefined || origin === null) return partition !== undefined
-  const end = endOfFormerEpoch(partition, origin.leaderEpoch)
-  return origin.topicId === topic.id && (end === null || offset < end)
 }

@@ -28,7 +28,10 @@ export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): 
     }
     requireSuccess(doing, [response])
     const { retried, skipped } = response
-    const rest = skipped === 0 ? '' : `; skipped ${counted(skipped, 'letter')} whose record is deleted or unfinished`
+    const rest =
+      skipped === 0
+        ? ''
+        : `; skipped ${counted(skipped, 'letter')} whose record is deleted, unfinished or was delivered again by a reset`
     await show(flags.output, {
       data: { id, retried, skipped },
       names: () => [id],

@@ -198,7 +198,8 @@ function RetryDialog({ id, onClose }: { readonly id: string; readonly onClose: (
   const retry = async () => {
     const path = apiPath(['groups', id, 'retry'])
     const { retried, skipped } = await post<{ retried: number; skipped: number }>(path, {}, { timeoutMs: retryMsMax })
-    const rest = skipped === 0 ? '' : `; skipped ${count(skipped)} that are deleted or unfinished`
+    const rest =
+      skipped === 0 ? '' : `; skipped ${count(skipped)} that are deleted, unfinished or were delivered again by a reset`
     toast(`Retried ${plural(retried, 'job')}${rest}`)
     setQuery({ after: null, job: null })
   }

@@ -11,6 +11,7 @@ import {
   nullableString,
   string,
   struct,
+  tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
 
@@ -70,7 +71,15 @@ export const summarizeQueuesApi = peerApi(
     body: {
       errorCode: int16,
       queues: array(
-        struct({ ...queueId, ownerEpoch: int64, leaderEpoch: int32, start: int64, frontier: int64, unfinished: int64 }),
+        struct({
+          ...queueId,
+          ownerEpoch: int64,
+          leaderEpoch: int32,
+          start: int64,
+          frontier: int64,
+          unfinished: int64,
+          restarts: tagged(0, 0, array(struct({ ownerEpoch: int64, start: int64 })), []),
+        }),
       ),
     },
   }),

@@ -5,7 +5,7 @@ import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-gro
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { accessRules, topicRules } from '../../access/api-permissions.ts'
-import { addressOf, causeOf } from '../../queues/dead-letters.ts'
+import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../queues/dead-letters.ts'
 import type { RequestContext } from '../../request/context.ts'
 import type { Done, Door } from '../gateway.ts'
 import { done, refusalOf, topicFor } from './requests.ts'
@@ -31,7 +31,7 @@ export async function deadJobs(
 ): Promise<Done<DeadJobs>> {
   const unretried = await unretriedRanges(context, groupId)
   if (unretried.error !== 'NONE') return unretried
-  const { deadLetterTopic, ranges } = unretried
+  const { deadLetterTopic, ranges, isDead } = unretried
   const jobs: DeadJob[] = []
   const page = (next: string | null) => ({ ...done, deadLetterTopic, jobs, next })
   let reads = 0
@@ -49,9 +49,10 @@ export async function deadJobs(
       if (read.next <= from) break
       from = read.next
       for (const letter of read.records) {
-        const job = jobOf(letter, partition, groupId)
-        if (job === null || refusalOf(context, topicRules.describe, job.topic) !== null) continue
-        if (jobs.push(job) < limit) continue
+        const address = addressOf(letter)
+        if (address === null || !isDead(address) || refusalOf(context, topicRules.describe, address.topic) !== null)
+          continue
+        if (jobs.push(jobOf(letter, partition, address)) < limit) continue
         from = letter.offset + 1
         break
       }
@@ -74,10 +75,23 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   const found = topicFor(context, topicRules.read, { name })
   if (found.error !== 'NONE') return found
   const { topic } = found
-  const { error, queues } = await context.parts.queueStore.summaries(retryGroupPrefix + groupId)
-  if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
-    return { error, message: 'The coordinator that knows which jobs were retried does not respond.' }
-  const retried = new Map(queues.filter(({ topicId }) => topicId === topic.id).map(one => [one.partition, one.start]))
+  const { queueStore, storage } = context.parts
+  const [own, ofRetries] = await Promise.all([
+    queueStore.summaries(groupId),
+    queueStore.summaries(retryGroupPrefix + groupId),
+  ])
+  for (const { error } of [own, ofRetries]) {
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
+      return { error, message: 'The coordinator that knows which jobs were retried does not respond.' }
+  }
+  const isOutdated = outdatedAmong(own.queues)
+  const isDead = (address: LetterAddress) => {
+    const source = address.groupId === groupId ? storage.topicByName(address.topic) : undefined
+    return source !== undefined && !isOutdated(source, address)
+  }
+  const retried = new Map(
+    ofRetries.queues.filter(({ topicId }) => topicId === topic.id).map(one => [one.partition, one.start]),
+  )
   const outcome = await locate(context, { topic, target: { to: 'earliest' } })
   if (outcome.error !== 'NONE') return outcome
   const ranges = outcome.located.map(({ partition, start, end }) => ({
@@ -85,16 +99,12 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
     start: Math.max(start, retried.get(partition) ?? 0),
     end,
   }))
-  return { ...done, deadLetterTopic: name, ranges }
+  return { ...done, deadLetterTopic: name, ranges, isDead }
 }
 
-/** Null for a record that is no letter of this group. */
-function jobOf(letter: KafkaRecord, letterPartition: number, groupId: string): DeadJob | null {
-  const address = addressOf(letter)
-  if (address?.groupId !== groupId) return null
-  const { topic, partition, offset } = address
+function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition, offset }: LetterAddress): DeadJob {
   return {
-    topic: topic.slice(0, excerptBytesMax),
+    topic,
     partition,
     offset,
     diedAtMs: letter.timestampMs,

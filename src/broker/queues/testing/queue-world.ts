@@ -1,6 +1,6 @@
 /** Brokers in memory with a topic `jobs` and a group `workers`, for tests of queues. Time passes only while a call is awaited. */
 import assert from 'node:assert/strict'
-import type { NodeId } from '../../../base/ids.ts'
+import type { NodeId, Offset } from '../../../base/ids.ts'
 import { Prng } from '../../../base/prng.ts'
 import { ropeOf } from '../../../base/rope.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
@@ -107,6 +107,15 @@ export class QueueWorld implements AsyncDisposable {
   ): Promise<string[]> {
     const all = records.map(({ receipt }) => ({ receipt, type }))
     return ok(await this.until(this.queues(node).acknowledge(groupId, topic, all))).results.map(({ error }) => error)
+  }
+
+  /** Of the first partition. Node 1 must be the coordinator. */
+  async reset(start: number): Promise<void> {
+    const { queueStore } = this.broker()
+    const resets = [{ topicId: this.partition().topicId, partition: 0, start: start as Offset }]
+    const outcome = await this.until(queueStore.local.reset(groupId, true, () => resets))
+    assert.ok('fenced' in outcome)
+    await queueStore.tellLeaders(groupId, outcome.fenced)
   }
 
   async counts(index = 0, node = 1): Promise<QueueCounts> {

@@ -6,6 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
+import type { Restart } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -90,6 +91,7 @@ export interface StoredSummary extends QueueId {
   readonly frontier: Offset
   /** The number of unfinished offsets below the frontier. */
   readonly unfinished: number
+  readonly restarts: readonly Restart[]
 }
 
 /** Owners with an epoch below `ownerEpoch` are fenced. */

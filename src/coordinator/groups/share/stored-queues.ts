@@ -8,6 +8,7 @@
 import { TidelogError } from '../../../base/errors.ts'
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import { decodeChange, encodeHead } from '../../../queues/encoding.ts'
+import { withRestart } from '../../../queues/restarts.ts'
 import { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
@@ -126,7 +127,7 @@ export class StoredQueues {
     const isSnapshot = slot.durable === null || slot.doubt !== false
     const former = slot.durable
     const records = isSnapshot
-      ? this.#snapshot(slot, former ?? { ...owner, content: beginningAt(asked.start ?? 0) })
+      ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, asked.start ?? 0) })
       : []
     if (former !== null) {
       // The former owner may have seen records that are lost by now. The entry cuts them off, also of a change that is ahead of it.
@@ -207,7 +208,7 @@ export class StoredQueues {
       const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#parts.leaderEpochOf(slot))
       const owner = { ownerEpoch, leaderEpoch, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
-      else append(records, this.#snapshot(slot, { ...owner, content: beginningAt(start) }))
+      else append(records, this.#snapshot(slot, { ...owner, content: restarted(slot, ownerEpoch, start) }))
       slot.isFencing = true
       affected.set(slot, { topicId, partition, ownerEpoch })
     }
@@ -232,7 +233,8 @@ export class StoredQueues {
       const { ownerEpoch, leaderEpoch } = durable
       const { state } = durable.content
       const offsets = { start: state.startOffset as Offset, frontier: state.frontier as Offset }
-      yield { topicId, partition, ownerEpoch, leaderEpoch, ...offsets, unfinished: state.unfinishedCount, state }
+      const { unfinishedCount: unfinished, restarts } = state
+      yield { topicId, partition, ownerEpoch, leaderEpoch, ...offsets, unfinished, restarts, state }
     }
   }
 
@@ -252,7 +254,7 @@ export class StoredQueues {
     if (piece.type === 'snapshot' && slot.durable === null) {
       // If a piece is missing, the queue goes on from its lowest unfinished offset. The owner has another state, so it is fenced.
       slot.durable = {
-        content: beginningAt(piece.start),
+        content: new EncodedState(new QueueState(piece.start)),
         ownerEpoch: noOwner,
         leaderEpoch: piece.leaderEpoch,
         round: 0,
@@ -355,8 +357,10 @@ export class StoredQueues {
 
 const notStored = { leaderEpoch: -1, start: 0 }
 
-function beginningAt(start: number): EncodedState {
-  return new EncodedState(new QueueState(start))
+function restarted({ durable }: Slot, ownerEpoch: number, start: number): EncodedState {
+  const state = new QueueState(start)
+  state.restarts = withRestart(durable?.content.state.restarts ?? [], { ownerEpoch, start })
+  return new EncodedState(state)
 }
 
 function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
