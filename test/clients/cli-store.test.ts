@@ -5,6 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { CarelessS3 } from '../support/careless-s3.ts'
 import { Cli } from '../support/cli.ts'
+import { Cluster } from '../support/cluster.ts'
 import { s3Environment } from '../support/s3-server.ts'
 import { quick, send, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -86,6 +87,20 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     await cli.run(['topic', 'create', 'clicks', '--partitions', '1', '--config', 'remote.storage.enable=true'])
     await send(tidelog, 'clicks', ['x'])
     await whenStored(s3.storeUrl, { clicks: 1 })
+  })
+
+  it('counts the partitions of every leader of a cluster', async () => {
+    await using dir = await tempDir()
+    const set = Object.entries(quick).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+    await using cluster = await Cluster.start(['--store', dir.path, ...set])
+    const { kafka: port, http: httpPort } = cluster.node(1)
+    const cli = new Cli(`localhost:${port}`)
+    await cli.run(['topic', 'create', 'clicks', '--partitions', '3', '--config', 'remote.storage.enable=true'])
+    for (const partition of [0, 1, 2]) await send({ port, httpPort }, 'clicks', ['x'.repeat(5_000)], partition)
+    await eventually(60_000, 'the bytes of three partitions, each once', async () => {
+      const { topics } = JSON.parse((await cli.run(['store', 'cost', '-o', 'json'])).stdout) as Cost
+      return Math.floor((topics.find(({ name }) => name === 'clicks')?.bytes ?? 0) / 5_000) === 3
+    })
   })
 
   it('says what a broker spends', async () => {

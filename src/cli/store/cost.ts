@@ -108,20 +108,17 @@ export function sharedRows(
 
 async function showMeasured(flags: CostFlags, replicationPrices: string): Promise<void> {
   const { all, missing } = await countsOfCluster(flags)
-  // Every node knows what the store has of all partitions.
-  const { text, uptimeSeconds } = all[0] as Counts
+  const { uptimeSeconds } = all[0] as Counts
   const prices = pricesOf(flags.prices ?? (await pricesAt(flags)) ?? amazonsPrices)
-  /** Of a counter, over all brokers. */
-  const perDayOf = (metric: string): Sample[] => {
-    const rates = all.flatMap(one =>
-      samples(one.text, metric).map(({ labels, value }) => ({
-        labels,
-        value: (value / one.uptimeSeconds) * daySeconds,
-      })),
+  /** Over all brokers: each reports the partitions that it leads. */
+  const totalOf = (metric: string, factorOf = (_: Counts) => 1): Sample[] => {
+    const each = all.flatMap(one =>
+      samples(one.text, metric).map(({ labels, value }) => ({ labels, value: value * factorOf(one) })),
     )
-    const groups = Map.groupBy(rates, ({ labels }) => JSON.stringify([...labels]))
+    const groups = Map.groupBy(each, ({ labels }) => JSON.stringify([...labels]))
     return [...groups.values()].map(group => ({ ...(group[0] as Sample), value: sumOf(group, 'value') }))
   }
+  const perDayOf = (counter: string) => totalOf(counter, one => daySeconds / one.uptimeSeconds)
   const costOf = ({ labels, value: perDay }: Sample) => {
     const operation = labels.get('op') ?? ''
     return { operation, perDay, dollarsPerDay: perDay * (prices.request[operation as StoreOperation] ?? 0) }
@@ -133,7 +130,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
   const ofTopics = perDayOf('tidelog_topic_store_requests_total').map(sample => {
     return { topic: sample.labels.get('topic') ?? '', ...costOf(sample) }
   })
-  const topics = samples(text, 'tidelog_topic_archived_bytes').map(({ labels, value: bytes }) => {
+  const topics = totalOf('tidelog_topic_archived_bytes').map(({ labels, value: bytes }) => {
     const name = labels.get('topic') ?? ''
     const own = ofTopics.filter(({ topic }) => topic === name)
     return {
