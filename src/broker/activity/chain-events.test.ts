@@ -12,8 +12,20 @@ const link = (writer: number, createdAtMs: number, sealReason: SealReason = 'non
   sealReason,
 })
 
-async function eventsOf(topics: readonly TopicChains[]) {
-  const events = await inTurns(machineClock, chainEvents(topics))
+type Link = ReturnType<typeof link> & Partial<TopicChains['partitions'][number]['chain'][number]>
+
+/** Without epochs of their own, the segments follow each other directly. */
+async function eventsOf(topics: readonly { name: string; partitions: readonly { chain: readonly Link[] }[] }[]) {
+  const chains = new Map<readonly Link[], TopicChains['partitions'][number]>()
+  const numbered = ({ chain }: { chain: readonly Link[] }) => {
+    const known = chains.get(chain) ?? {
+      chain: chain.map((one, i) => ({ writeEpoch: i + 1, recoveryEpoch: null, ...one })),
+    }
+    chains.set(chain, known)
+    return known
+  }
+  const all = topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(numbered) }))
+  const events = await inTurns(machineClock, chainEvents(all))
   return events.map(({ kind, atMs, from, to, segments }) => `${atMs} ${kind} ${from}>${[...to].sort()} x${segments}`)
 }
 
@@ -46,6 +58,15 @@ test('each reason for a seal has its kind; a compacted segment has none', async 
     '6000 handover 2>3 x1',
     '61000 roll null>3 x1',
   ])
+})
+
+test('a failover does not take its time from a segment that replaced an empty one', async () => {
+  const recovered = { ...link(3, 0, 'recovery'), writeEpoch: 1, recoveryEpoch: 3 }
+  const partitions = [
+    { chain: [recovered, { ...link(1, 5_000), writeEpoch: 4 }] },
+    { chain: [recovered, { ...link(2, 90_000), writeEpoch: 6 }] },
+  ]
+  assert.deepEqual(await eventsOf([{ name: 't', partitions }]), ['5000 failover 3>1 x1'])
 })
 
 test('of 10,000 long chains only the newest segments are looked at', async () => {

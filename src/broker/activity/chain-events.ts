@@ -1,6 +1,7 @@
 /**
  * Rolls and failovers, read from the chains in the metadata: where one segment follows another, the first says why it was sealed and the
- * second when. Every node therefore tells the same, also after a restart, for as long as retention keeps the segments.
+ * second when. Every node therefore tells the same, also after a restart, for as long as retention keeps the segments. A segment that stayed
+ * empty leaves the chain when it is sealed, and the time of the seal before it goes too.
  *
  * One failure seals thousands of segments, so those of one kind and time become one event. Bound: `segmentsMax` segments are looked at,
  * the newest of each partition.
@@ -22,7 +23,7 @@ export interface ChainEvent {
   readonly topics: Set<string>
 }
 
-type Link = Pick<Segment, 'writer' | 'sealReason' | 'createdAtMs'>
+type Link = Pick<Segment, 'writer' | 'sealReason' | 'createdAtMs' | 'writeEpoch' | 'recoveryEpoch'>
 
 export interface TopicChains {
   readonly name: string
@@ -55,10 +56,13 @@ function count(
   buckets: Map<string, ChainEvent>,
   topic: string,
   sealed: Link,
-  { writer, createdAtMs: atMs }: Link,
+  { writer, writeEpoch, createdAtMs: atMs }: Link,
 ): void {
   const kind = kindOf(sealed.sealReason, sealed.writer !== writer)
   if (kind === null) return
+  // The epochs tell whether this segment was opened by that seal. A writer that resumes after a restart raises its epoch too.
+  const isNext = writeEpoch === Math.max(sealed.writeEpoch, sealed.recoveryEpoch ?? 0) + 1
+  if (!isNext && (kind !== 'roll' || sealed.writer !== writer)) return
   const from = kind === 'roll' || kind === 'replicas' ? null : sealed.writer
   const key = `${kind} ${from} ${Math.floor(atMs / (kind === 'roll' ? rollsMs : 1000))}`
   const event = buckets.get(key) ?? { kind, atMs, from, to: new Set(), segments: 0, topics: new Set() }
