@@ -1,14 +1,16 @@
 /** Sessions, the settings that restrict the console, the log of changes, and the routes of users and ACLs. */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { join } from 'node:path'
-import { json } from 'node:stream/consumers'
+import { json, text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
 import type { AclDecision, AclList, NewSession, SessionInfo, UserList } from '../../src/server/http/access/types.ts'
 import { startCluster } from '../../src/testing.ts'
+import { TestAuthority, tlsFlags } from '../support/certificates.ts'
 import { ask } from '../support/http.ts'
 import { type Api, apiAt, basic } from '../support/openapi.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -111,6 +113,28 @@ describe('a session', () => {
     const api = await logIn(portOf(broker), { authorization: `Bearer ${issuer.token({ sub: 'eve', exp })}` })
     const { user, methods, expiresAtMs } = await infoOf(api)
     assert.deepEqual([user, methods, expiresAtMs], ['eve', ['token'], exp * 1000])
+    // The second has only just expired, which the Kafka port forgives.
+    for (const token of ['nonsense', issuer.token({ sub: 'eve', exp: exp - 602 })]) {
+      const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+      const refused = await ask(portOf(broker), '/api/v1/session', { method: 'POST', headers, body: '{}' })
+      assert.match(`${refused.status} ${refused.text}`, /^401 .*get a new token/)
+    }
+  })
+
+  it('is logged at an address of the certificate, where a browser without its own is told so in words', async () => {
+    await using dir = await tempDir()
+    const authority = await TestAuthority.make(dir.path)
+    const files = await authority.files('node', { hosts: ['node.localhost'] })
+    const flags = [...tlsFlags(files, authority), '--advertise', 'node.localhost:9092']
+    const set = { 'ssl.client.auth': 'required' }
+    await using tidelog = await Tidelog.start({ dataDir: join(dir.path, 'data'), flags, set, httpPort: 0 })
+    const [, servername, port] = await tidelog.logs(/the console is at https:\/\/([^:]+):(\d+)\//)
+    const options = { servername, ca: authority.certificate, headers: { accept: 'text/html' }, agent: false }
+    const response = await new Promise<IncomingMessage>((resolve, reject) =>
+      get(`https://127.0.0.1:${port}/`, options, resolve).on('error', reject),
+    )
+    assert.deepEqual([response.statusCode, response.headers['www-authenticate']], [401, undefined])
+    assert.match(await text(response), /^The tidelog console cannot be shown: .*client certificate/s)
   })
 
   it('is not needed with a client certificate, or without users', async () => {

@@ -643,7 +643,7 @@ function sentenceOf(error: KafkaErrorName, what: string): string {
     case 'CORRUPT_MESSAGE':
       return `What ${what} has at this offset is damaged.`
     case 'KAFKA_STORAGE_ERROR':
-      return `The disk did not give or take what was asked of ${what}; try again.`
+      return `A disk or the object store could not read or write ${what}; try again, and see the broker's log if it lasts.`
     case 'TOPIC_AUTHORIZATION_FAILED':
     case 'GROUP_AUTHORIZATION_FAILED':
     case 'CLUSTER_AUTHORIZATION_FAILED':

@@ -102,10 +102,12 @@ function doorsText(doors: Doors): string {
     .join(' ')
 }
 
-function consoleUrl({ http }: Doors, settings: Settings): string | null {
+function consoleUrl({ http, kafka }: Doors, settings: Settings): string | null {
   if (http === null || settings.console === 'off') return null
-  // A browser cannot open the address that stands for all interfaces.
-  const host = ['0.0.0.0', '::'].includes(http.host) ? (settings.advertise?.host ?? 'localhost') : http.host
+  // A browser cannot open the address that stands for all interfaces. With TLS it needs a name of the certificate, as Kafka's clients do.
+  const isEverywhere = ['0.0.0.0', '::'].includes(http.host)
+  const isAsKafka = isEverywhere || (settings.tls !== null && http.host === kafka.host)
+  const host = (isAsKafka ? settings.advertise?.host : undefined) ?? (isEverywhere ? 'localhost' : http.host)
   return `${settings.tls === null ? 'http' : 'https'}://${addressText({ host, port: http.port })}/`
 }
 

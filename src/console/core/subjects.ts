@@ -24,7 +24,7 @@ export interface TopicTab {
   readonly id: string
   readonly label: string
   readonly order: number
-  readonly component: ComponentType<{ readonly topic: string }>
+  readonly component: ComponentType<{ readonly topic: string; readonly mayProduce: boolean }>
 }
 
 export interface Subject {

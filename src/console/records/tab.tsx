@@ -18,7 +18,7 @@ import { RecordList } from './list.tsx'
 import { ProduceDialog } from './produce.tsx'
 import { RecordView } from './record.tsx'
 
-export function RecordsTab({ topic }: { readonly topic: string }) {
+export function RecordsTab({ topic, mayProduce }: { readonly topic: string; readonly mayProduce: boolean }) {
   const { query } = usePlace()
   const filter = filterIn(topic, query)
   const feed = useMemo(() => new Feed(filter), [JSON.stringify(filter)])
@@ -34,11 +34,16 @@ export function RecordsTab({ topic }: { readonly topic: string }) {
   const [dialog, setDialog] = useState<'produce' | 'export' | null>(null)
   const openId = query.get('record')
   feed.isHeld = openId !== null
+  const produceButton = mayProduce && (
+    <Button kind="primary" icon="send" changes onClick={() => setDialog('produce')}>
+      Produce
+    </Button>
+  )
 
   if (state.problem?.status === 403) {
     return (
       <Card>
-        <Empty icon="lock" title="You may not read these records" action={produceButton(() => setDialog('produce'))}>
+        <Empty icon="lock" title="You may not read these records" action={produceButton}>
           <Text value={`${sentence(state.problem.message)} ${sentence(state.problem.hint)}`} />
         </Empty>
         {dialog === 'produce' && <ProduceDialog topic={topic} onClose={() => setDialog(null)} />}
@@ -66,7 +71,7 @@ export function RecordsTab({ topic }: { readonly topic: string }) {
             <Button icon="download" onClick={() => setDialog('export')}>
               Export
             </Button>
-            {produceButton(() => setDialog('produce'))}
+            {produceButton}
           </div>
         </div>
         <FilterControls />
@@ -93,12 +98,6 @@ export function RecordsTab({ topic }: { readonly topic: string }) {
     </div>
   )
 }
-
-const produceButton = (onClick: () => void) => (
-  <Button kind="primary" icon="send" changes onClick={onClick}>
-    Produce
-  </Button>
-)
 
 const listedMax = 5
 

@@ -59,7 +59,7 @@ export function TopicPage({ params }: { readonly params: Params }) {
               tabs={tabs.map(({ id, label }) => ({ id, label, href: href(['topics', name, id]) }))}
               current={current.id}
             />
-            <current.component key={`${current.id} ${topic.id}`} topic={name} />
+            <current.component key={`${current.id} ${topic.id}`} topic={name} mayProduce={topic.may.produce} />
           </>
         )}
       </Loaded>

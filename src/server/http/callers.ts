@@ -104,6 +104,8 @@ export class Callers {
   confirm(caller: HttpCaller): void {
     const { proof, session } = caller
     const isValid = proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(proof)
+    if (!isValid && session === null && proof?.credentials === null)
+      throw loginRequired('the token is no longer valid', tokenHint)
     if (!isValid || (session !== null && this.sessions.use(session.id) === null)) throw sessionEnded()
   }
 
@@ -139,8 +141,11 @@ export class Callers {
       return { ...asUser(visitor, proof.login), authentication, proof, session: null }
     } catch (error) {
       if (error instanceof TooBusy) throw new HttpProblem('BUSY', error.message, 'try again in a moment')
-      if (error instanceof AuthenticationFailed) throw loginRequired(error.message, 'check the user and the password')
-      throw error
+      if (!(error instanceof AuthenticationFailed)) throw error
+      throw loginRequired(
+        error.message,
+        /^bearer /i.test(authorization) ? tokenHint : 'check the user and the password',
+      )
     }
   }
 
@@ -169,6 +174,8 @@ export class Callers {
 }
 
 const sessionSecretOf = ({ headers }: IncomingMessage) => /^session +(\S+) *$/i.exec(headers.authorization ?? '')?.[1]
+
+const tokenHint = 'get a new token from your identity provider'
 
 const sessionEnded = () => loginRequired('the session has ended', 'log in again')
 

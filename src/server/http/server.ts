@@ -346,7 +346,8 @@ export class HttpServer {
   #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
     const pages = this.#options.consoleMode === 'off' ? undefined : this.#options.pages
     const refusal = this.#refusalOf(request, asked)
-    const isPageRefused = refusal?.code === 'FOREIGN_HOST' && pathOf(request) === '/' && pages?.wants(request, '/')
+    const isOfClient = refusal?.code === 'FOREIGN_HOST' || refusal?.code === 'LOGIN_REQUIRED'
+    const isPageRefused = isOfClient && pathOf(request) === '/' && pages?.wants(request, '/')
     if (isPageRefused) pages?.explain(response, refusal)
     else if (refusal !== null) refuse(request, response, refusal)
     else if (request.method === 'OPTIONS') response.writeHead(204, { allow: methods }).end()

@@ -168,7 +168,7 @@ export function clusterOf(given: GivenCluster): ClusterSettings | string {
   }
   if (isElsewhere && [host, listen.host].some(isLoopback)) {
     const option = isLoopback(host) ? `--host ${host}` : `--peer-host ${listen.host}`
-    return `${option} is reachable only from this machine, but --peers has other machines; listen on an address that they can reach, as with --host 0.0.0.0 --insecure-listen.`
+    return `${option} is reachable only from this machine, but --peers has other machines; listen on an address that they can reach, as with --host 0.0.0.0 --insecure-listen, or name nodes on this machine as localhost.`
   }
   if (listen.port === port) {
     return `port ${port} is the Kafka client port, but --peers uses it as the inter-node port; choose another for --peers, such as 9093.`

@@ -68,7 +68,7 @@ export interface TopicSummaries {
 export interface TopicDetails extends TopicSummary {
   readonly groupsComplete: boolean
   /** What the caller's ACLs allow. */
-  readonly may: Readonly<Record<'addPartitions' | 'delete', boolean>>
+  readonly may: Readonly<Record<'produce' | 'addPartitions' | 'delete', boolean>>
   /** False for a topic that is only compacted, and for internal ones. */
   readonly trimmable: boolean
 }

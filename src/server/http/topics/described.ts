@@ -72,7 +72,7 @@ const topicSummaries: Schema<T.TopicSummaries> = object({
 const topicDetails: Schema<T.TopicDetails> = object({
   ...topicFields,
   groupsComplete,
-  may: object({ addPartitions: boolean(), delete: boolean() }),
+  may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
   trimmable: boolean(),
 })
 

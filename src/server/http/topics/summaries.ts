@@ -79,6 +79,7 @@ export async function describeTopic(seen: Seen, name: string, query: Query): Pro
   const { rows, groupsComplete } = await summarize(seen, [topic], acceptsRecent)
   const gateway = seen.gateway()
   const may = {
+    produce: !topic.internal && gateway.refusal(accessRules.produce, name) === null,
     addPartitions: gateway.refusal(accessRules.createPartitions, name) === null,
     delete: gateway.refusal(accessRules.deleteTopics, name) === null,
   }
