@@ -6,6 +6,8 @@ export interface CompactionSettings {
   readonly idleMs: number
   /** `log.cleaner.dedupe.buffer.size`: memory for keys, taken for a round and given back behind it. */
   readonly mapBytesMax: number
+  /** For simulations: a segment that another node was sending is given up after so long without a word. */
+  readonly silentMsMax?: number
 }
 
 export const compactionSettings: CompactionSettings = { isOn: true, idleMs: 15_000, mapBytesMax: 128 << 20 }

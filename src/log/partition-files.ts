@@ -28,8 +28,8 @@ export class PartitionFiles {
   readonly #folder: string
   readonly #indexIntervalBytes: () => number
   #folderIsDurable = false
-  /** Files on their way out, by path. One may come back under the same name. */
-  readonly #removing = new Map<string, Promise<void>>()
+  /** Work on files that are no copy's, by the path of their log. A copy may begin under the same name meanwhile. */
+  readonly #busy = new Map<string, Promise<unknown>>()
 
   constructor(store: LogStore, folder: string, indexIntervalBytes: () => number) {
     this.#store = store
@@ -120,15 +120,21 @@ export class PartitionFiles {
   }
 
   /** May be called again when the disk did not let it finish; succeeds where there is nothing. */
-  async remove(copies: readonly SegmentCopy[]): Promise<void> {
-    const removing = this.#remove(copies)
-    const settled = removing.catch(() => {})
-    for (const { logPath } of copies) this.#removing.set(logPath, settled)
-    try {
-      await removing
-    } finally {
-      for (const { logPath } of copies) if (this.#removing.get(logPath) === settled) this.#removing.delete(logPath)
-    }
+  remove(copies: readonly SegmentCopy[]): Promise<void> {
+    return this.beforeCopies(
+      copies.map(({ logPath }) => logPath),
+      this.#remove(copies),
+    )
+  }
+
+  /** A copy that begins under one of these names makes its files only when the work has ended. */
+  beforeCopies<T>(logPaths: readonly string[], work: Promise<T>): Promise<T> {
+    const settled = Promise.allSettled([work, ...logPaths.map(path => this.#busy.get(path))])
+    for (const path of logPaths) this.#busy.set(path, settled)
+    void settled.then(() => {
+      for (const path of logPaths) if (this.#busy.get(path) === settled) this.#busy.delete(path)
+    })
+    return work
   }
 
   async #remove(copies: readonly SegmentCopy[]): Promise<void> {
@@ -141,7 +147,7 @@ export class PartitionFiles {
   /** The file's name is durable before anything relies on what is in it. */
   async #make(copy: SegmentCopy): Promise<void> {
     if (copy.hasFile) return
-    await this.#removing.get(copy.logPath)
+    await this.#busy.get(copy.logPath)
     const { disk } = this.#store.io
     if (copy.isCache) await disk.makeDirectory(cacheFolder)
     else if (!this.#folderIsDurable) {

@@ -5,9 +5,11 @@ import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { decodeRecords } from '../../broker/records/decode-records.ts'
+import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import type { Command } from '../../cluster/commands.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -163,6 +165,43 @@ test('a node of which nothing is heard any more does not hold compaction up, tho
   await cluster.until('two segments became one', () => leader.segments().length === 3)
   cluster.silent.clear()
 })
+
+for (const isAskedLate of [false, true]) {
+  test(`a node that was left out ${isAskedLate ? 'and is asked too late ' : ''}keeps the replica that it got afterwards`, async () => {
+    let skippedMs = 0
+    const clockOf = () => ({ ...machineClock, monotonicMs: () => machineClock.monotonicMs() + skippedMs })
+    await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' }, clockOf })
+    const { id, engine, leaderId, partitionAt, append, seal } = await makeTable(cluster)
+    const late = cluster.node([1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number)
+    const { received } = late.engine.compactor
+    const vouch = received.vouch.bind(received)
+    const unanswered: Parameters<typeof vouch>[] = []
+    received.vouch = async (...asked) => {
+      unanswered.push(asked)
+      return null
+    }
+    for (const value of ['1', '2', '3']) {
+      for (const key of ['a', 'b', value]) await append(key, value)
+      await seal()
+    }
+    const first = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain[0]
+    const folder = folderOfPartition(id, 0)
+    const filesOfFirst = async () => (await late.disk.list(folder)).filter(name => name.includes(`.${first()?.id}.`))
+    await cluster.until('it has copied the compacted segment', () => {
+      const isCompacted = unanswered.some(([staged]) => staged.id === first()?.id)
+      const segments = engine.node.metadata.partition({ topicId: id, index: 0 })?.chain.length
+      return isCompacted && segments === 3 && first()?.complete?.length === 3
+    })
+    const { log } = partitionAt(late.engine.nodeId) as unknown as { log: PartitionLog }
+    await cluster.until('its replica has a seal file', () =>
+      log.copies.some(copy => copy.id === first()?.id && copy.isFlushed),
+    )
+    if (isAskedLate) for (const asked of unanswered) assert.equal(await vouch(...asked), null)
+    skippedMs = 61_000
+    await received.sweep()
+    assert.deepEqual((await filesOfFirst()).map(name => name.replace(/^[\d.]+/, '')).sort(), ['log', 'seal'])
+  })
+}
 
 test('what others count on stays at its maker, though that does not hear of it', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })

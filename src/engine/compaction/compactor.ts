@@ -117,7 +117,7 @@ export class Compactor {
   constructor(parts: CompactorParts) {
     this.#parts = parts
     this.#settings = parts.settings ?? compactionSettings
-    this.received = new ReceivedCopies(parts)
+    this.received = new ReceivedCopies(parts, this.#settings.silentMsMax)
   }
 
   /** The cluster knows this boot. */

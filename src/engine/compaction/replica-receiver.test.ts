@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { openStore, topicId } from '../../log/log.test-kit.ts'
+import { PartitionFiles } from '../../log/partition-files.ts'
 import { folderOfPartition } from '../../log/paths.ts'
 import { StagedCopies } from '../../node/staged-copies.ts'
 import { MemoryDisk } from '../../sim/fakes/disk.ts'
@@ -11,10 +12,11 @@ import { ReceivedCopies } from './replica-receiver.ts'
 test('a node that was started again between the pieces of a segment vouches for none of it, and lives on', async () => {
   const { disk, store } = await openStore(new MemoryDisk())
   const staged = new StagedCopies({ disk, descriptors: store.descriptors })
-  const node = { metadata: { partition: () => ({ version: 1 }) }, peer: { diskId: 'disk', incarnation: 1 } }
+  const files = new PartitionFiles(store, folderOfPartition(topicId, 0), () => 4096)
+  const node = { metadata: { partition: () => ({ version: 1, chain: [] }) }, peer: { diskId: 'disk', incarnation: 1 } }
   const received = new ReceivedCopies({
     store,
-    copies: { staged } as never,
+    copies: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,
     compute: inlineCompute,
     node: () => node as never,
   })

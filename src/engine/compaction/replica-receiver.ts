@@ -2,6 +2,9 @@
  * Segments that another node has compacted, as they come here. Nothing refers to them until the chain names them; then this node is
  * counted on, so it keeps what it vouched for as long as that may still happen: a command is made for one version of the partition's
  * record, and once there is a later one without the segment, it is refused for ever.
+ *
+ * The chain may also name the segment without this node's word, which then copies it like any other, under the same file names. From then
+ * on those files are the replica's, and nothing here writes, renames or removes them.
  */
 import { isPassing, systemCode, TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId } from '../../base/ids.ts'
@@ -9,6 +12,7 @@ import type { Compute } from '../../io/compute.ts'
 import { turnsOf } from '../../log/background-pace.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { LogStore } from '../../log/log-store.ts'
+import { removeSegmentFiles } from '../../log/partition-files.ts'
 import { folderOfPartition, segmentPath, topicsFolder } from '../../log/paths.ts'
 import { SealFile } from '../../log/seal-file.ts'
 import { SegmentCopy } from '../../log/segment-copy.ts'
@@ -38,20 +42,22 @@ interface Receiving {
 
 /** From other nodes, at a time; each compacts one partition. Beyond it the node that asks does without this one. */
 const receivingMax = 16
-const silentMsMax = 60_000
 const freeBytesMin = 64 << 20
 
 export class ReceivedCopies {
   readonly #parts: ReceivingParts
+  readonly #silentMsMax: number
   readonly #receiving = new Map<SegmentId, Receiving>()
 
-  constructor(parts: ReceivingParts) {
+  constructor(parts: ReceivingParts, silentMsMax = 60_000) {
     this.#parts = parts
+    this.#silentMsMax = silentMsMax
   }
 
   async take(staged: Staged, { isSeal, position, data }: Piece): Promise<KafkaErrorName> {
     const { store, node } = this.#parts
     if (node().metadata.partition(staged.partition) === null) return 'UNKNOWN_TOPIC_OR_PARTITION'
+    if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
     let known = this.#receiving.get(staged.id)
     if (known !== undefined && (known.version >= 0 || known.checking !== null)) return 'INVALID_REQUEST'
     if (known === undefined) {
@@ -64,10 +70,12 @@ export class ReceivedCopies {
     known.heardMs = store.io.clock.monotonicMs()
     if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
-      await turnsOf(store).take(() =>
-        store.descriptors.writeSynced(`${pathOf(staged)}.${isSeal ? 'seal' : 'log'}.tmp`, [data], position),
-      )
-      return 'NONE'
+      return await turnsOf(store).take(async () => {
+        if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
+        const path = `${pathOf(staged)}.${isSeal ? 'seal' : 'log'}.tmp`
+        await this.#beforeReplica(staged, store.descriptors.writeSynced(path, [data], position))
+        return 'NONE'
+      })
     } catch (error) {
       if (isPassing(error)) return 'KAFKA_STORAGE_ERROR'
       throw error
@@ -76,23 +84,26 @@ export class ReceivedCopies {
 
   /** As whom this node may be named as having a complete copy; null where it has none. */
   async vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null> {
-    const { store, copies, node } = this.#parts
+    const { store, node } = this.#parts
     const known = this.#receiving.get(staged.id)
-    if (known === undefined) return null
+    if (known === undefined || this.#isTooLate(staged)) return null
     known.heardMs = store.io.clock.monotonicMs()
     if (known.version < 0) {
-      known.checking ??= this.#isWhole(staged, said).finally(() => {
+      known.checking ??= this.#beforeReplica(staged, this.#stage(known, said)).finally(() => {
         known.checking = null
       })
-      if (!(await known.checking)) {
-        await this.#giveUp(known)
-        return null
-      }
-      copies.staged.add(staged)
+      if (!(await known.checking)) return null
     }
     known.version = Math.max(known.version, said.version)
     const { diskId, incarnation } = node().peer
     return { diskId, incarnation }
+  }
+
+  async #stage(known: Receiving, said: Vouched): Promise<boolean> {
+    const isStaged = (await this.#isWhole(known.staged, said)) && !this.#isTooLate(known.staged)
+    if (isStaged) this.#parts.copies.staged.add(known.staged)
+    else await this.#removeAll(known)
+    return isStaged
   }
 
   /** Gives the files their names and reads all of them. This node may have been restarted between the pieces, and has the later ones only. */
@@ -124,7 +135,7 @@ export class ReceivedCopies {
     for (const known of [...this.#receiving.values()]) {
       const { staged, version, heardMs, checking } = known
       if (version >= 0 && !copies.staged.has(staged.id)) this.#receiving.delete(staged.id)
-      else if (checking === null && nowMs - heardMs > silentMsMax) {
+      else if (checking === null && nowMs - heardMs > this.#silentMsMax) {
         const now = node().metadata.partition(staged.partition)?.version ?? Number.POSITIVE_INFINITY
         if (now > version) await this.#giveUp(known)
       }
@@ -132,12 +143,40 @@ export class ReceivedCopies {
   }
 
   async #giveUp(known: Receiving): Promise<void> {
+    const { store, copies } = this.#parts
+    const { staged } = known
+    if (!this.#hasReplica(staged)) return this.#beforeReplica(staged, this.#removeAll(known))
+    // Until then the replica may be writing its seal file, under the same temporary name.
+    if (copies.find(staged.id)?.copy.isFlushed === false) return
+    const temporary = ['log', 'seal'].map(ending => `${pathOf(staged)}.${ending}.tmp`)
+    await removeSegmentFiles({ disk: store.io.disk, descriptors: store.descriptors }, folderOf(staged), temporary, [])
+    this.#receiving.delete(staged.id)
+  }
+
+  async #removeAll(known: Receiving): Promise<void> {
     const { staged } = known
     // Where the files cannot go now, the next sweep finds it like one that never became whole.
     known.version = -1
     if (this.#parts.copies.staged.has(staged.id)) await this.#parts.copies.staged.discard(staged)
     else await removeStaged({ disk: this.#parts.store.io.disk, descriptors: this.#parts.store.descriptors }, staged)
     this.#receiving.delete(staged.id)
+  }
+
+  /** Also one that was given up, as long as it has files. */
+  #hasReplica({ id }: Staged): boolean {
+    return this.#parts.copies.find(id) !== undefined || this.#parts.copies.hasFiles(id)
+  }
+
+  #isTooLate(staged: Staged): boolean {
+    const record = this.#parts.node().metadata.partition(staged.partition)
+    return record === null || record.chain.some(({ id }) => id === staged.id) || this.#hasReplica(staged)
+  }
+
+  /** A replica that begins during the work waits for its end. A deleted partition gets none. */
+  #beforeReplica<T>(staged: Staged, work: Promise<T>): Promise<T> {
+    const { copies, node } = this.#parts
+    if (node().metadata.partition(staged.partition) === null) return work
+    return copies.logOf(staged.partition).files.beforeCopies([`${pathOf(staged)}.log`], work)
   }
 }
 

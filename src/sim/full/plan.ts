@@ -121,7 +121,13 @@ function drawUnhurriedSettings(prng: Prng): NodeSettings {
 }
 
 function drawCompaction(prng: Prng): CompactionSettings {
-  return { ...compactionSettings, isOn: true, idleMs: prng.pick([20, 200]), mapBytesMax: prng.pick([1000, 1 << 20]) }
+  return {
+    ...compactionSettings,
+    isOn: true,
+    silentMsMax: 1_000,
+    idleMs: prng.pick([20, 200]),
+    mapBytesMax: prng.pick([1000, 1 << 20]),
+  }
 }
 
 function drawArchive(prng: Prng): ArchiveSettings {
