@@ -9,23 +9,44 @@ import { StagedCopies } from '../../node/staged-copies.ts'
 import { MemoryDisk } from '../../sim/fakes/disk.ts'
 import { ReceivedCopies } from './replica-receiver.ts'
 
-test('a node that was started again between the pieces of a segment vouches for none of it, and lives on', async () => {
+const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }
+
+async function start(silentMsMax?: number) {
   const { disk, store } = await openStore(new MemoryDisk())
   const staged = new StagedCopies({ disk, descriptors: store.descriptors })
   const files = new PartitionFiles(store, folderOfPartition(topicId, 0), () => 4096)
   const node = { metadata: { partition: () => ({ version: 1, chain: [] }) }, peer: { diskId: 'disk', incarnation: 1 } }
-  const received = new ReceivedCopies({
-    store,
-    copies: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,
-    compute: inlineCompute,
-    node: () => node as never,
-  })
-  const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }
+  const received = new ReceivedCopies(
+    {
+      store,
+      copies: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,
+      compute: inlineCompute,
+      node: () => node as never,
+    },
+    silentMsMax,
+  )
+  return { disk, store, staged, received }
+}
+
+test('a node that was started again between the pieces of a segment vouches for none of it, and lives on', async () => {
+  const { disk, store, staged, received } = await start()
   // What came before the start went with it.
   assert.equal(await received.take(segment, { isSeal: true, position: 0, data: Buffer.from('seal') }), 'NONE')
   const said = { version: 1, bytes: 100, checksum: 1 }
   assert.deepEqual(await Promise.all([received.vouch(segment, said), received.vouch(segment, said)]), [null, null])
   assert.equal(staged.has(segment.id), false)
   assert.deepEqual(await disk.list(folderOfPartition(topicId, 0)).catch(() => []), [])
+  await store.close()
+})
+
+test('a sweep and a piece never work on the same files at once', async () => {
+  // Every sender counts as silent.
+  const { disk, store, received } = await start(-1)
+  const take = () => received.take(segment, { isSeal: false, position: 0, data: Buffer.from('log') })
+  const files = () => disk.list(folderOfPartition(topicId, 0))
+  const [taken] = await Promise.all([take(), received.sweep()])
+  assert.deepEqual([taken, (await files()).length], ['NONE', 1])
+  const [, refused] = await Promise.all([received.sweep(), take()])
+  assert.deepEqual([refused, await files()], ['INVALID_REQUEST', []])
   await store.close()
 })

@@ -38,6 +38,10 @@ interface Receiving {
   version: number
   /** Whether they are, while that is found out: nobody writes or removes them meanwhile. */
   checking: Promise<boolean> | null
+  /** Pieces on their way to the disk: nobody renames or removes the files meanwhile. */
+  writes: number
+  /** The files are being removed, or could not be: nobody writes them or vouches for them any more. */
+  isGivenUp: boolean
 }
 
 /** From other nodes, at a time; each compacts one partition. Beyond it the node that asks does without this one. */
@@ -54,20 +58,30 @@ export class ReceivedCopies {
     this.#silentMsMax = silentMsMax
   }
 
-  async take(staged: Staged, { isSeal, position, data }: Piece): Promise<KafkaErrorName> {
+  async take(staged: Staged, piece: Piece): Promise<KafkaErrorName> {
     const { store, node } = this.#parts
     if (node().metadata.partition(staged.partition) === null) return 'UNKNOWN_TOPIC_OR_PARTITION'
-    if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
-    let known = this.#receiving.get(staged.id)
-    if (known !== undefined && (known.version >= 0 || known.checking !== null)) return 'INVALID_REQUEST'
-    if (known === undefined) {
-      if (this.#receiving.size >= receivingMax) return 'KAFKA_STORAGE_ERROR'
-      known = { staged, heardMs: 0, version: -1, checking: null }
-      this.#receiving.set(staged.id, known)
-      await store.io.disk.makeDirectory(folderOf(staged))
-      await syncFolder(store.io.disk, topicsFolder)
+    const before = this.#receiving.get(staged.id)
+    const isClosed = before !== undefined && (before.version >= 0 || before.checking !== null || before.isGivenUp)
+    if (isClosed || this.#isTooLate(staged)) return 'INVALID_REQUEST'
+    if (before === undefined && this.#receiving.size >= receivingMax) return 'KAFKA_STORAGE_ERROR'
+    const known = before ?? { staged, heardMs: 0, version: -1, checking: null, writes: 0, isGivenUp: false }
+    this.#receiving.set(staged.id, known)
+    known.writes++
+    try {
+      if (before === undefined) {
+        await store.io.disk.makeDirectory(folderOf(staged))
+        await syncFolder(store.io.disk, topicsFolder)
+      }
+      return await this.#write(staged, piece)
+    } finally {
+      known.writes--
+      known.heardMs = store.io.clock.monotonicMs()
     }
-    known.heardMs = store.io.clock.monotonicMs()
+  }
+
+  async #write(staged: Staged, { isSeal, position, data }: Piece): Promise<KafkaErrorName> {
+    const { store } = this.#parts
     if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
       return await turnsOf(store).take(async () => {
@@ -86,7 +100,7 @@ export class ReceivedCopies {
   async vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null> {
     const { store, node } = this.#parts
     const known = this.#receiving.get(staged.id)
-    if (known === undefined || this.#isTooLate(staged)) return null
+    if (known === undefined || known.isGivenUp || known.writes > 0 || this.#isTooLate(staged)) return null
     known.heardMs = store.io.clock.monotonicMs()
     if (known.version < 0) {
       known.checking ??= this.#beforeReplica(staged, this.#stage(known, said)).finally(() => {
@@ -132,10 +146,10 @@ export class ReceivedCopies {
   async sweep(): Promise<void> {
     const { store, copies, node } = this.#parts
     const nowMs = store.io.clock.monotonicMs()
-    for (const known of [...this.#receiving.values()]) {
-      const { staged, version, heardMs, checking } = known
+    for (const known of this.#receiving.values()) {
+      const { staged, version, heardMs, checking, writes } = known
       if (version >= 0 && !copies.staged.has(staged.id)) this.#receiving.delete(staged.id)
-      else if (checking === null && nowMs - heardMs > this.#silentMsMax) {
+      else if (checking === null && writes === 0 && nowMs - heardMs > this.#silentMsMax) {
         const now = node().metadata.partition(staged.partition)?.version ?? Number.POSITIVE_INFINITY
         if (now > version) await this.#giveUp(known)
       }
@@ -157,6 +171,7 @@ export class ReceivedCopies {
     const { staged } = known
     // Where the files cannot go now, the next sweep finds it like one that never became whole.
     known.version = -1
+    known.isGivenUp = true
     if (this.#parts.copies.staged.has(staged.id)) await this.#parts.copies.staged.discard(staged)
     else await removeStaged({ disk: this.#parts.store.io.disk, descriptors: this.#parts.store.descriptors }, staged)
     this.#receiving.delete(staged.id)
