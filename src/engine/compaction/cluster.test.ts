@@ -216,7 +216,12 @@ test('what others count on stays at its maker, though that does not hear of it',
     asked.push(command.do)
     if (command.do !== 'replaceSealed' || named > 0) return propose.call(node, command)
     cluster.silent.add(leaderId)
-    assert.ok((await others.propose(command)).ok)
+    const outcome = await others.propose(command)
+    // Another command for the partition may have come first.
+    if (!outcome.ok) {
+      cluster.silent.clear()
+      return outcome
+    }
     named = command.compacted.id as number
     throw new TidelogError('TIMED_OUT', 'nobody answers')
   }
