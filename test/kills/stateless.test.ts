@@ -33,7 +33,7 @@ const faults = Object.entries(statelessFaults).filter(([name]) => name.includes(
 const waitMs = 90_000
 /** What a node rightly says when it wakes, or while the S3 server is away. */
 const expectedErrors =
-  /another node has sealed it|have restarted this cluster from its object store|the store cannot be reached/
+  /another node has sealed it|have restarted this cluster from its object store|the store cannot be reached|the coordinator waits for a replica/
 const set = {
   'tidelog.store.ack.ms': 50,
   // Journals are gathered and trimmed, and cache copies dropped, between two faults.

@@ -484,6 +484,20 @@ describe('replay', () => {
     assert.match(reports.join(), /KAFKA_STORAGE_ERROR/)
   })
 
+  test('reports no read that failed once and then succeeded', async () => {
+    const { store, clock, write, open } = scene()
+    write(committed('g', 0, 1))
+    await settle()
+    store.readError = 'KAFKA_STORAGE_ERROR'
+    const { log, model, reports } = open()
+    const replayed = log.replay(model)
+    await clock.run(500)
+    store.readError = 'NONE'
+    await clock.run(2500)
+    await replayed
+    assert.deepEqual([model.held.size, reports], [1, []])
+  })
+
   test('waits for records that a slow object store has not given yet, as long as the log is open', async () => {
     const { store, clock, write, open } = scene()
     write(committed('g', 0, 1))

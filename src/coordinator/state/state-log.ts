@@ -237,10 +237,11 @@ export class StateLog<R> {
       if (outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
       if (outcome.error !== 'NONE') {
         at = advance(store.logStartOffset, Math.max(0, at - store.logStartOffset))
-        odd.note(`a read ended with ${outcome.error}`)
+        // That one is ordinary while a node restarts or the store is away, and is reported if it lasts.
+        if (outcome.error !== 'KAFKA_STORAGE_ERROR') odd.note(`a read ended with ${outcome.error}`)
         if (++failedReads === readsBeforeReport)
           this.#parts.report(
-            `${this.#parts.name}: offset ${at} cannot be read; the coordinator waits for a replica that has it`,
+            `${this.#parts.name}: offset ${at} cannot be read (${outcome.error}); the coordinator waits for a replica that has it`,
           )
         await sleep(this.#parts.clock, retryReadMs)
         continue
