@@ -38,6 +38,7 @@ const startingMsMax = 500
 const killedWhileStarting = 0.2
 const killedWithStore = 0.3
 const acknowledgedMin = 200
+const tieredSegmentRecords = 500
 const lastWordsMax = 3_000
 
 const mib = 1 << 20
@@ -59,7 +60,7 @@ const topics: readonly { name: string; partitions: number; configs: Readonly<Rec
           partitions: 1,
           configs: {
             'remote.storage.enable': 'true',
-            'tidelog.segment.records': 500,
+            'tidelog.segment.records': tieredSegmentRecords,
             'local.retention.ms': 1,
             'file.delete.delay.ms': 100,
           },
@@ -147,7 +148,10 @@ describe(`${cycles} kills`, () => {
         if (cycle % 5 === 4) await Promise.race([readNews(tidelog.port, logs), failed])
       }
       // Fewer would prove nothing, and on a slow machine some have hardly begun between two kills.
-      const haveEnough = () => loads.every(({ name }) => history.answersTo(name) >= acknowledgedMin)
+      const hasSealedTiered = () =>
+        history.acknowledged.some(({ topic, offset }) => topic === 'tiered' && (offset ?? 0) > 2 * tieredSegmentRecords)
+      const haveEnough = () =>
+        loads.every(({ name }) => history.answersTo(name) >= acknowledgedMin) && (store === null || hasSealedTiered())
       if (cycles >= cyclesDefault) await Promise.race([eventually(60_000, 'enough records of all', haveEnough), failed])
       for (const run of running) run.stop()
       await ended
