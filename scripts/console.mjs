@@ -1,13 +1,21 @@
 // Builds the files of the browser console from src/console/. bundle.mjs writes them to dist/console/. A broker that runs from the
 // sources starts this file as a program instead, and reads them from its output: one JSON object of names and Base64 contents.
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const sources = join(root, 'src', 'console')
-const ofPackage = path => readFileSync(join(root, 'node_modules', path))
+
+/** A workspace keeps packages further up. Their `exports` do not list every file, so Node cannot be asked for the file itself. */
+function ofPackage(path) {
+  const places = createRequire(import.meta.url)
+    .resolve.paths(path)
+    .map(folder => join(folder, path))
+  return readFileSync(places.find(existsSync) ?? join(root, 'node_modules', path))
+}
 
 /** The packages that become part of the console. */
 const libraries = ['preact', 'uplot', '@fontsource-variable/geist', '@fontsource-variable/geist-mono']
