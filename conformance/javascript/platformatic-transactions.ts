@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type BaseOptions, FetchIsolationLevels, GenericError, Producer } from '@platformatic/kafka'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
+import { sendByPartition } from './platformatic-send.ts'
 import { StepwiseTransactions } from './stepwise-transactions.ts'
 
 const sessionMs = 6_000
@@ -17,7 +18,7 @@ export class Transactions extends StepwiseTransactions<BaseOptions, Producer, Tr
   protected begin = (producer: Producer) => producer.beginTransaction()
   protected send = (transaction: Transaction, { topic, records }: Fields<'writeInTransaction'>) => {
     const messages = records.map(({ partition, value }) => ({ topic, partition, value: Buffer.from(value) }))
-    return transaction.send({ messages, acks: -1 })
+    return sendByPartition(transaction, { messages, acks: -1 })
   }
   protected shut = (producer: Producer) => producer.close()
 }

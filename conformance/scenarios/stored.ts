@@ -1,6 +1,7 @@
 /** What the broker really has, read over a connection of the harness's own: no client library stands between. */
 import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
+import { followingLeader } from '../../test/support/at-leader.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { parseBatches, type StoredBatch, type StoredRecord } from '../../test/support/stored-batches.ts'
 import { eventually } from '../../test/support/waiting.ts'
@@ -10,10 +11,9 @@ const leaderMsMax = 30_000
 /** A fetch that does not wait may come back empty while the broker reads from its object store. */
 const storeMsMax = 20_000
 
-export async function storedIn({ host, port }: Broker, topic: string, partition: number): Promise<StoredBatch[]> {
-  const leader = await leaderOf(host, port, topic, partition)
-  await using client = await KafkaClient.connect(leader.port, leader.host)
-  return await client.readAll(topic, partition, 0, storeMsMax)
+export function storedIn({ host, port }: Broker, topic: string, partition: number): Promise<StoredBatch[]> {
+  const findLeader = () => leaderOf(host, port, topic, partition)
+  return followingLeader({ topic, partition }, findLeader, client => client.readAll(topic, partition, 0, storeMsMax))
 }
 
 export async function leaderOf(host: string, port: number, topic: string, partition: number) {
@@ -31,13 +31,12 @@ export async function committedValues(broker: Broker, topic: string, partition: 
 }
 
 /** What a reader of committed records gets, in the order of the log. */
-export async function committedRecords(
-  { host, port }: Broker,
-  topic: string,
-  partition: number,
-): Promise<StoredRecord[]> {
-  const leader = await leaderOf(host, port, topic, partition)
-  await using client = await KafkaClient.connect(leader.port, leader.host)
+export function committedRecords({ host, port }: Broker, topic: string, partition: number): Promise<StoredRecord[]> {
+  const findLeader = () => leaderOf(host, port, topic, partition)
+  return followingLeader({ topic, partition }, findLeader, client => readCommitted(client, topic, partition))
+}
+
+async function readCommitted(client: KafkaClient, topic: string, partition: number): Promise<StoredRecord[]> {
   const found: StoredRecord[] = []
   const aborted = new Map<bigint, number[]>()
   for (let offset = 0, maxWaitMs = 0; ; ) {

@@ -5,6 +5,7 @@ import { it } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
+import { sendByPartition } from '../support/kafkajs.ts'
 import { clientOf, quick, readAs, send, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { runTidelog, Tidelog, type TidelogOptions } from '../support/tidelog.ts'
@@ -47,7 +48,7 @@ async function produce(tidelog: Tidelog, topic: string, values: readonly string[
   await producer.connect()
   const sent = values.map(value => {
     const messages = Array.from({ length: partitions }, (_, partition) => ({ value, partition }))
-    return producer.send({ topic, messages })
+    return sendByPartition(producer, { topic, messages })
   })
   await during()
   await Promise.all(sent)
