@@ -1,12 +1,12 @@
 /** A cluster of real processes whose members change: it begins as a standalone node, and all others come by `--join`. */
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { Machine } from '../support/machines.ts'
 import { steadyPort, type TidelogOptions } from '../support/tidelog.ts'
-import { eventually } from '../support/waiting.ts'
 
 export interface FleetOptions {
   readonly dir: string
@@ -24,11 +24,14 @@ interface Ports {
 
 interface Report {
   readonly status: string
-  readonly nodes: readonly { readonly id: number; readonly controller: boolean }[]
+  readonly nodes: readonly { readonly id: number; readonly controller: boolean; readonly behindBytes: number }[]
   readonly problems: readonly { readonly message: string }[]
 }
 
-const healthyMsMax = 90_000
+const joinMsMax = 90_000
+/** A wait for health goes on while the bytes to copy get fewer: a busy machine needs minutes for thousands of small segments. */
+const firstCheckMs = 60_000
+const progressMs = 30_000
 
 export class Fleet implements AsyncDisposable {
   /** By node id. */
@@ -100,6 +103,7 @@ export class Fleet implements AsyncDisposable {
   /** Waits until each member has reported a healthy cluster of exactly the members. Returns the controller. */
   async healthy(): Promise<number> {
     let why = ''
+    let missingBytes = 0
     const expected = String([...this.members.keys()].sort((a, b) => a - b))
     const left = new Map(this.members)
     const probe = async () => {
@@ -109,15 +113,22 @@ export class Fleet implements AsyncDisposable {
         const { status, nodes = [], problems } = JSON.parse(text) as Partial<Report>
         const ids = String(nodes.map(({ id }) => id))
         why = `node ${nodeId} says ${status}, with nodes ${ids}: ${problems?.map(({ message }) => message).join('; ')}`
+        missingBytes = nodes.reduce((sum, { behindBytes }) => sum + behindBytes, 0)
         if (status !== 'healthy' || ids !== expected) return null
         controller = nodes.find(node => node.controller)?.id ?? -1
         left.delete(nodeId)
       }
       return controller
     }
-    return await eventually(healthyMsMax, `a healthy cluster of nodes ${expected}`, probe, 200).catch(error => {
-      throw new Error(`${(error as Error).message}: ${why}`)
-    })
+    let checkMs = performance.now() + firstCheckMs
+    for (let before = Number.POSITIVE_INFINITY; ; await sleep(200)) {
+      const controller = await probe()
+      if (controller !== null) return controller
+      if (performance.now() < checkMs) continue
+      if (missingBytes >= before) throw new Error(`nodes ${expected} are not healthy, and make no progress: ${why}`)
+      before = missingBytes
+      checkMs = performance.now() + progressMs
+    }
   }
 
   /** Leaves in a folder what each machine has logged, and what the members know now. */
@@ -150,5 +161,5 @@ export class Fleet implements AsyncDisposable {
 const addressOf = (all: readonly { readonly port: number }[]) => all.map(({ port }) => `127.0.0.1:${port}`).join(',')
 
 async function nodeIdOf({ process }: Machine): Promise<number> {
-  return Number((await process.logs(/joined as node (\d+)/, healthyMsMax))[1])
+  return Number((await process.logs(/joined as node (\d+)/, joinMsMax))[1])
 }

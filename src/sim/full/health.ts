@@ -56,6 +56,11 @@ export class Health {
     return true
   }
 
+  /** Of sealed segments, until they have all their replicas; the most that any node reports. */
+  get missingBytes(): number {
+    return Math.max(0, ...this.#cluster.engines.map(engine => viewCluster(engine, engine.topics(), 0).missingBytes))
+  }
+
   /** What each node says is wrong, for people. */
   get problems(): string {
     const told = this.#cluster.engines.map(engine => {

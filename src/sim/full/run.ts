@@ -34,8 +34,8 @@ export interface NodesScenario extends Wishes {
 
 export const topicName = 'orders'
 const healedLimitMs = 30_000
-/** A disk that was full three times gets no replicas for 40 s. */
-const healthyLimitMs = 60_000
+/** Twice this passes before a cluster fails: a disk that was full three times gets no replicas for 40 s. */
+const progressMs = 30_000
 const quietLimitMs = 60_000
 const readLimitMs = 120_000
 /** After the last request: what clients gave up is still carried out. */
@@ -143,12 +143,26 @@ export class NodesRun extends NodesCluster {
     }
   }
 
-  /** As `tidelog cluster health --wait` at that node: returns as soon as it says "healthy", which it must in time. */
+  /**
+   * As `tidelog cluster health --wait` at that node: returns as soon as it says "healthy". A slow disk may need minutes for hundreds of
+   * small segments, so the wait goes on while the bytes to copy get fewer.
+   */
   async mustBeHealthy(nodeId: number): Promise<void> {
-    const untilMs = this.scheduler.nowMs + healthyLimitMs
+    let checkMs = this.scheduler.nowMs + progressMs
+    let missingBytes = Number.POSITIVE_INFINITY
     while (!this.isBroken && (await this.complete(this.health.isHealthyAt(nodeId), healthMs))?.value !== true) {
-      if (this.scheduler.nowMs < untilMs) await this.pass(20)
-      else this.broken('never healthy', `at node ${nodeId}, for ${healthyLimitMs} ms: ${this.health.problems}`)
+      if (this.scheduler.nowMs >= checkMs) {
+        const before = missingBytes
+        missingBytes = this.health.missingBytes
+        checkMs += progressMs
+        if (missingBytes >= before) {
+          return this.broken(
+            'never healthy',
+            `at node ${nodeId}, no progress in ${progressMs} ms: ${this.health.problems}`,
+          )
+        }
+      }
+      await this.pass(20)
     }
   }
 
