@@ -132,7 +132,7 @@ describe('docs/formats/journal.md', () => {
   it('has the group header as it is written', () => {
     const bytes = Buffer.alloc(groupHeaderBytes, 0xff)
     const [fileSeq, groupSeq, durableThrough] = [marker(1), marker(2), marker(3)]
-    const small = { position: 0x2122_2324, bytes: 0x3132_3334, entries: 0x4142_4344 }
+    const small = { position: 0x2122_2324, bytes: 0x3132_3334, entries: 0x4142_4344, entriesChecksum: 0x5152_5354 }
     encodeGroupHeader(bytes, 0, { fileSeq, groupSeq, durableThrough, ...small }, salt)
     assertLayout('journal#Group header', bytes, {
       magic: Buffer.from('TGRP'),
@@ -143,6 +143,7 @@ describe('docs/formats/journal.md', () => {
       position: uint(small.position, 4),
       bytes: uint(small.bytes, 4),
       entries: uint(small.entries, 4),
+      entriesChecksum: uint(small.entriesChecksum, 4),
     })
   })
 

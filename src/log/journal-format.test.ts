@@ -77,6 +77,7 @@ describe('a group header', () => {
       position: uint32,
       bytes: uint32,
       entries: uint32,
+      entriesChecksum: uint32,
     },
     plain,
   )
@@ -97,7 +98,7 @@ describe('a group header', () => {
     encodeGroupHeader(
       bytes,
       0,
-      { fileSeq: 3, groupSeq: 4, durableThrough: 3, position: 512, bytes: 900, entries: 2 },
+      { fileSeq: 3, groupSeq: 4, durableThrough: 3, position: 512, bytes: 900, entries: 2, entriesChecksum: 7 },
       9,
     )
     for (let bit = 0; bit < groupHeaderBytes * 8; bit++) {

@@ -4,7 +4,8 @@
  *
  * What makes recovery certain: a group header names the file's life (fileSeq), its own number (groupSeq) and its place
  * (position), and its checksum starts from a salt drawn for that life. So bytes left from an earlier life of a recycled
- * file never look alive, and no message can carry bytes that pass for a group.
+ * file never look alive, and no message can carry bytes that pass for a group. An entry's checksums hold anywhere, so the group header
+ * also has a checksum of those: entries that an earlier write left in its place cannot complete a torn group.
  */
 import { crc32c, crc32cOfStretch } from '../base/crc32c.ts'
 import { invariant } from '../base/invariant.ts'
@@ -66,7 +67,12 @@ export interface GroupHeader {
   /** Header and entries, without the padding to the next sector. */
   readonly bytes: number
   readonly entries: number
+  /** Made by `addEntryChecksum` from each entry in order; `noEntriesChecksum` where the group states none. */
+  readonly entriesChecksum: number
 }
+
+/** Of a mark, and of every group of a release without this field. */
+export const noEntriesChecksum = 0
 
 export interface EntryHeader {
   readonly kind: EntryKind
@@ -120,6 +126,7 @@ export function encodeGroupHeader(target: Buffer, at: number, header: GroupHeade
   target.writeUInt32BE(header.position, at + 32)
   target.writeUInt32BE(header.bytes, at + 36)
   target.writeUInt32BE(header.entries, at + 40)
+  target.writeUInt32BE(header.entriesChecksum, at + 44)
   target.writeUInt32BE(crc32cOfStretch(target, at + 8, at + groupHeaderBytes, salt), at + 4)
 }
 
@@ -134,6 +141,7 @@ export function decodeGroupHeader(source: Buffer, at: number, salt: number): Gro
     position: source.readUInt32BE(at + 32),
     bytes: source.readUInt32BE(at + 36),
     entries: source.readUInt32BE(at + 40),
+    entriesChecksum: source.readUInt32BE(at + 44),
   }
 }
 
@@ -180,6 +188,11 @@ export function decodeEntryHeader(source: Buffer, at: number): EntryHeader | nul
 
 export function entryCrcMatches(source: Buffer, at: number, header: EntryHeader, body: Rope): boolean {
   return source.readUInt32BE(at + 4) === entryCrc(source, at, header, body)
+}
+
+/** Continues a group's `entriesChecksum` with the entry whose header is at `at`. */
+export function addEntryChecksum(previous: number, source: Buffer, at: number): number {
+  return crc32cOfStretch(source, at + 4, at + 8, previous)
 }
 
 function entryHeaderCrc(source: Buffer, at: number): number {

@@ -19,10 +19,13 @@ import {
 } from './journal.test-kit.ts'
 import {
   decodeFileHeader,
+  decodeGroupHeader,
   encodeFileHeader,
   encodeGroupHeader,
   entryHeaderBytes,
   entryKinds,
+  type FileHeader,
+  type GroupHeader,
   groupHeaderBytes,
   sectorBytes,
   unusedFileSeq,
@@ -338,6 +341,75 @@ describe('rot in a group that was durable', () => {
   })
 })
 
+describe('intact entries that an earlier write left in the place of a group', () => {
+  /** The second entry of a group begins with its second sector. */
+  const firstBytes = sectorBytes - groupHeaderBytes - entryHeaderBytes
+  const pair = (name: string) => [raft(name, firstBytes), raft(name, 100)]
+
+  /** Two groups of the same layout, and the journal as it was before a mark proved the second. */
+  async function twoGroups(secondName = 'b') {
+    const opened = await freshJournal()
+    await commit(opened, pair('a'), pair(secondName))
+    const unproven = imageOf(opened.disk.files)
+    await opened.journal.close()
+    const proven = imageOf(await stopped(opened))
+    return { unproven, proven }
+  }
+  const [firstAt, secondAt] = [2 * sectorBytes, 4 * sectorBytes]
+  const namesOf = (entries: readonly Replayed[]) => entries.map(({ body }) => body.toString('latin1', 0, 1)).join('')
+
+  /** From byte `from` on, the second group has the bytes of the first. */
+  function withStaleEnd(image: Map<string, Buffer>, from: number): Map<string, Buffer> {
+    const bytes = Buffer.from(image.get(firstFile) as Buffer)
+    bytes.copy(bytes, secondAt + from, firstAt + from, secondAt)
+    return new Map(image).set(firstFile, bytes)
+  }
+
+  /** The second group's header as earlier releases write it. */
+  function withoutEntriesChecksum(image: Map<string, Buffer>): Map<string, Buffer> {
+    const bytes = Buffer.from(image.get(firstFile) as Buffer)
+    const { salt } = decodeFileHeader(bytes) as FileHeader
+    const header = decodeGroupHeader(bytes, secondAt, salt) as GroupHeader
+    encodeGroupHeader(bytes, secondAt, { ...header, entriesChecksum: 0 }, salt)
+    return new Map(image).set(firstFile, bytes)
+  }
+
+  it('do not complete a torn group, wherever its write ended', async () => {
+    const { unproven } = await twoGroups()
+    for (let from = groupHeaderBytes; from < sectorBytes + entryHeaderBytes + 100; from++) {
+      const { entries, damage, end } = await readJournal(diskWith(withStaleEnd(unproven, from)))
+      assert.deepEqual([namesOf(entries), damage, end.torn], ['aa', [], true], `${from} bytes were written`)
+    }
+  })
+
+  it('do not complete it when they have the expected sequence, which a restart may assign again', async () => {
+    const { unproven } = await twoGroups()
+    const other = (await twoGroups('c')).unproven.get(firstFile) as Buffer
+    const stale = secondAt + sectorBytes
+    other.copy(unproven.get(firstFile) as Buffer, stale, stale, stale + sectorBytes)
+    const { entries, damage, end } = await readJournal(diskWith(unproven))
+    assert.deepEqual([namesOf(entries), damage, end.torn], ['aa', [], true])
+  })
+
+  it('are corruption in a group that is proven durable, and are not delivered', async () => {
+    const { proven } = await twoGroups()
+    for (const [from, delivered] of [
+      [groupHeaderBytes, 'aa'],
+      [sectorBytes, 'aab'],
+    ] as const) {
+      const { entries, damage } = await readJournal(diskWith(withStaleEnd(proven, from)))
+      assert.deepEqual([namesOf(entries), damage.map(({ isComplete }) => isComplete)], [delivered, [false]])
+    }
+  })
+
+  it('are known by their sequence in a group of an earlier release', async () => {
+    const image = withoutEntriesChecksum((await twoGroups()).unproven)
+    assert.equal(namesOf((await readJournal(diskWith(image))).entries), 'aabb')
+    const { entries, damage, end } = await readJournal(diskWith(withStaleEnd(image, sectorBytes)))
+    assert.deepEqual([namesOf(entries), damage, end.torn], ['aa', [], true])
+  })
+})
+
 describe('what only looks like a group', () => {
   it('in messages is never taken for one: the salt is drawn for each life of a file and told to nobody', async () => {
     const opened = await freshJournal()
@@ -351,7 +423,7 @@ describe('what only looks like a group', () => {
       position += sectorBytes
     ) {
       const header = { fileSeq: 1, groupSeq: 5, durableThrough: 4, position, bytes: groupHeaderBytes, entries: 0 }
-      encodeGroupHeader(carrier, position - bodyAt, header, 0)
+      encodeGroupHeader(carrier, position - bodyAt, { ...header, entriesChecksum: 0 }, 0)
     }
     carrier.writeUInt32BE(crc32c(carrier.subarray(21)), 17)
     const entry = new TestEntry({ name: 'carrier', segmentId, base: 1, body: carrier })

@@ -10,6 +10,7 @@ import type { Disk, DiskFile } from '../io/disk.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { type FoundFiles, type Identity, type JournalFile, journalFolder } from './journal-files.ts'
 import {
+  addEntryChecksum,
   claimedFileSeq,
   decodeEntryHeader,
   decodeFileHeader,
@@ -20,6 +21,7 @@ import {
   entryKinds,
   type GroupHeader,
   groupHeaderBytes,
+  noEntriesChecksum,
   sectorBytes,
   toSector,
   unusedFileSeq,
@@ -325,14 +327,19 @@ const nothingSound: CheckedGroup = { intact: false, sound: [], lost: [], isCompl
 function checkEntries(file: JournalFile, group: GroupHeader, bytes: Buffer): CheckedGroup {
   const sound: SoundEntry[] = []
   const lost: LostBatch[] = []
+  let checksum = noEntriesChecksum
   const walked = walkEntries(bytes, (header, at, body) => {
+    checksum = addEntryChecksum(checksum, bytes, at)
     if (isIntact(bytes, at, header, body)) sound.push({ header, at, body })
     else if (header.kind === entryKinds.batch)
       lost.push({ segmentId: header.segmentId, base: header.base, end: header.end })
   })
   const damaged = walked - sound.length
   const isWalked = walked === group.entries && file.seq === group.fileSeq
-  return { intact: damaged === 0 && isWalked, sound, lost, isComplete: isWalked && lost.length === damaged }
+  const intact = damaged === 0 && isWalked
+  // Some are left from an earlier write, and nothing says which.
+  if (intact && group.entriesChecksum !== noEntriesChecksum && group.entriesChecksum !== checksum) return nothingSound
+  return { intact, sound, lost, isComplete: isWalked && lost.length === damaged }
 }
 
 function isIntact(bytes: Buffer, at: number, header: EntryHeader, body: Buffer): boolean {
@@ -344,13 +351,19 @@ function isIntact(bytes: Buffer, at: number, header: EntryHeader, body: Buffer):
   return batch.bytes === body.length && batchCrcMatches(rope, batch)
 }
 
-/** Calls `visit` for every entry up to a damaged header; returns how many there were. */
+/**
+ * Calls `visit` for every entry up to a damaged header, or to one that an earlier write left: the entries of a group are numbered
+ * consecutively. Returns how many there were.
+ */
 function walkEntries(bytes: Buffer, visit: (header: EntryHeader, at: number, body: Buffer) => void): number {
   let at = groupHeaderBytes
   let count = 0
+  let firstSequence: number | null = null
   while (at + entryHeaderBytes <= bytes.length) {
     const header = decodeEntryHeader(bytes, at)
     if (header === null || at + entryHeaderBytes + header.length > bytes.length) break
+    firstSequence ??= header.sequence
+    if (header.sequence !== firstSequence + count) break
     visit(header, at, bytes.subarray(at + entryHeaderBytes, at + entryHeaderBytes + header.length))
     at += entryHeaderBytes + header.length
     count++

@@ -18,12 +18,14 @@ import { CommitPace } from './commit-pace.ts'
 import { DiskRoom } from './disk-room.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import {
+  addEntryChecksum,
   type EntryKind,
   encodeEntryHeader,
   encodeGroupHeader,
   entryHeaderBytes,
   entryKinds,
   groupHeaderBytes,
+  noEntriesChecksum,
   sectorBytes,
   toSector,
 } from './journal-format.ts'
@@ -396,19 +398,7 @@ export class Journal {
     }
     if (this.#scratch.length < scratchBytes) this.#scratch = Buffer.allocUnsafe(scratchBytes * 2)
     const scratch = this.#scratch
-    encodeGroupHeader(
-      scratch,
-      0,
-      {
-        fileSeq: file.seq,
-        groupSeq: this.#groupSeq,
-        durableThrough: this.#durableBefore - 1,
-        position: this.#position,
-        bytes,
-        entries: entries.length,
-      },
-      file.salt,
-    )
+    let entriesChecksum = noEntriesChecksum
     const chunks: Buffer[] = []
     let from = 0
     let at = groupHeaderBytes
@@ -426,6 +416,7 @@ export class Journal {
         },
         entry.body,
       )
+      entriesChecksum = addEntryChecksum(entriesChecksum, scratch, at)
       entry.placed(file)
       at += entryHeaderBytes
       for (const chunk of entry.body.chunks) {
@@ -437,6 +428,20 @@ export class Journal {
         }
       }
     }
+    encodeGroupHeader(
+      scratch,
+      0,
+      {
+        fileSeq: file.seq,
+        groupSeq: this.#groupSeq,
+        durableThrough: this.#durableBefore - 1,
+        position: this.#position,
+        bytes,
+        entries: entries.length,
+        entriesChecksum,
+      },
+      file.salt,
+    )
     if (from < at) chunks.push(scratch.subarray(from, at))
     const padded = toSector(bytes)
     if (padded > bytes) chunks.push(padding.subarray(0, padded - bytes))

@@ -10,6 +10,7 @@ import { identityTable } from '../../cluster/identity.ts'
 import { checkpointTable } from '../../log/checkpoint.ts'
 import { copyEntry, dropEntry } from '../../log/copy-facts.ts'
 import {
+  addEntryChecksum,
   type EntryKind,
   encodeEntryHeader,
   encodeFileHeader,
@@ -17,6 +18,7 @@ import {
   entryHeaderBytes,
   entryKinds,
   groupHeaderBytes,
+  noEntriesChecksum,
   sectorBytes,
   toSector,
 } from '../../log/journal-format.ts'
@@ -198,9 +200,10 @@ describe('a journal', () => {
       const { kind, body } = entryOf(i + 1)
       const bytes = groupHeaderBytes + entryHeaderBytes + body.length
       const group = { fileSeq: 4, groupSeq: 3 + i, durableThrough: 2 + i, position, bytes, entries: 1 }
-      encodeGroupHeader(file, position, group, salt)
       const entry = { kind, segmentId: 0, base: 0, end: 0, sequence: i, length: body.length }
       encodeEntryHeader(file, position + groupHeaderBytes, entry, ropeOf(body))
+      const entriesChecksum = addEntryChecksum(noEntriesChecksum, file, position + groupHeaderBytes)
+      encodeGroupHeader(file, position, { ...group, entriesChecksum }, salt)
       body.copy(file, position + groupHeaderBytes + entryHeaderBytes)
       position += toSector(bytes)
     }
@@ -232,6 +235,14 @@ describe('a journal', () => {
       told.map(({ values }) => values['what']),
       ['a replica of epoch 7, sealed at 9', 'cut at 0', 'given up'],
     )
+  })
+
+  it('reports a group that has the valid entry of another write', () => {
+    const file = journal(3)
+    file.copy(file, 2 * sectorBytes + groupHeaderBytes, sectorBytes + groupHeaderBytes, 2 * sectorBytes)
+    assert.deepEqual(problemsIn('1.journal', file), [
+      '1024: the entries of group 4 do not match the checksum in its header',
+    ])
   })
 
   it('that is damaged where a later group proves that it was durable says where', () => {

@@ -9,6 +9,7 @@ import { decodeCommand } from '../../cluster/commands.ts'
 import { checkpointEntry } from '../../log/checkpoint.ts'
 import { copyEntry, dropEntry } from '../../log/copy-facts.ts'
 import {
+  addEntryChecksum,
   claimedFileSeq,
   decodeEntryHeader,
   decodeFileHeader,
@@ -19,6 +20,7 @@ import {
   entryKinds,
   type GroupHeader,
   groupHeaderBytes,
+  noEntriesChecksum,
   sectorBytes,
   toSector,
   unusedFileSeq,
@@ -160,22 +162,30 @@ class Walk {
     const bytes = this.#source.read(group.position, group.bytes)
     let at = groupHeaderBytes
     let count = 0
+    let firstSequence: number | null = null
+    let checksum = noEntriesChecksum
     if (group.entries === 0)
       yield entry({ position: group.position, group: group.groupSeq, kind: 'mark', bytes: group.bytes })
     while (at + entryHeaderBytes <= bytes.length) {
       const found = decodeEntryHeader(bytes, at)
       const bodyAt = at + entryHeaderBytes
       if (found === null || bodyAt + found.length > bytes.length) break
+      firstSequence ??= found.sequence
+      if (found.sequence !== firstSequence + count) break
+      checksum = addEntryChecksum(checksum, bytes, at)
       const body = bytes.subarray(bodyAt, bodyAt + found.length)
       yield* this.#entry(group, found, { bytes, at, body })
       at = bodyAt + found.length
       count++
     }
-    if (count === group.entries) return
-    yield problem(
-      group.position + at,
-      `entry ${count + 1} of ${group.entries} of group ${group.groupSeq} has a corrupt header`,
-    )
+    if (count !== group.entries) {
+      yield problem(
+        group.position + at,
+        `entry ${count + 1} of ${group.entries} of group ${group.groupSeq} has a corrupt header`,
+      )
+    } else if (group.entriesChecksum !== noEntriesChecksum && group.entriesChecksum !== checksum) {
+      yield problem(group.position, `the entries of group ${group.groupSeq} do not match the checksum in its header`)
+    }
   }
 
   *#entry(
