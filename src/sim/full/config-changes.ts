@@ -6,6 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { inFull } from '../single/world.ts'
 import { startLimitMs } from './cluster.ts'
 import { anyFault } from './faults.ts'
 import { perhapsFault, takeDown } from './operator.ts'
@@ -143,7 +144,11 @@ async function alter(
     let error: string | null = null
     const asked = life.broker.handle(sliceRope(request, frameLengthBytes, request.length), life.connection)
     run.spawn(async () => {
-      const frame = await asked
+      const frame = await asked.catch(failure => {
+        // A broker that stops in order closes the connection.
+        if (life.isServing) run.broken('request failed', `${api.name}: ${inFull(failure)}`)
+        return null
+      })
       if (frame === null) return
       const { responses } = decodeResponse(api, 1, sliceRope(frame, frameLengthBytes, frame.length)).body
       error = kafkaErrorName(responses[0]?.errorCode ?? -1)
