@@ -79,7 +79,7 @@ export interface EntryHeader {
   readonly segmentId: number
   readonly base: number
   readonly end: number
-  /** The order in which entries came to this journal; kept when an entry is copied forward. */
+  /** The order in which entries came to this journal. Consecutive within a group, in every release. */
   readonly sequence: number
   readonly length: number
 }
