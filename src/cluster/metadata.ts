@@ -81,8 +81,31 @@ export interface NodeAddress {
 /** Nodes that share a machine are reached by whatever name or address a client has for it. */
 export const sameHost = ''
 
-/** Nodes that clients reach at the same host share a machine, and are lost together. */
-export const machineOf = ({ addresses }: Pick<Node, 'addresses'>) => addresses[0]?.host ?? sameHost
+/** The name of a node's inter-node address. It is registered only where its host is not the advertised one. */
+export const peerListener = 'peer'
+
+type Addressed = Pick<Node, 'addresses'>
+
+/**
+ * Nodes that clients reach at the same host share a machine, and are lost together. An address that several of `nodes` advertise is a load
+ * balancer's, so the inter-node host counts there.
+ */
+export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>): string {
+  const [first] = addresses
+  const peer = addresses.find(({ name }) => name === peerListener)
+  if (first === undefined || peer === undefined) return first?.host ?? sameHost
+  const isSame = (other?: NodeAddress) =>
+    other?.port === first.port && other.host.toLowerCase() === first.host.toLowerCase()
+  return [...nodes].filter(other => isSame(other.addresses[0])).length > 1 ? peer.host : first.host
+}
+
+/** A node's listeners for clients. Its text and HTTP ports are at a host that reaches this node and no other. */
+export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): NodeAddress[] {
+  const host = machineOf(node, nodes)
+  return node.addresses
+    .filter(({ name }) => name !== peerListener)
+    .map(address => (address.name === 'text' || address.name === 'http' ? { ...address, host } : address))
+}
 
 /** `here`: how whoever asks has come to this machine. */
 export const hostSeen = ({ host }: NodeAddress, here: string) => (host === sameHost ? here : host)

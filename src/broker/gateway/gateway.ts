@@ -8,7 +8,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
-import { hostSeen } from '../../cluster/metadata.ts'
+import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { isFatal, isUndecided, isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
@@ -400,8 +400,9 @@ export class Door {
 
   /** Where that door of another node is reached, `host:port`; null where it has none, or never said. */
   addressOf(nodeId: NodeId, door: string): string | null {
-    const node = this.#parts.storage.nodes().find(one => one.nodeId === nodeId)
-    const address = node?.addresses.find(({ name }) => name === door)
+    const nodes = this.#parts.storage.nodes()
+    const node = nodes.find(one => one.nodeId === nodeId)
+    const address = node && clientAddressesOf(node, nodes).find(({ name }) => name === door)
     return address === undefined ? null : `${hostSeen(address, 'localhost')}:${address.port}`
   }
 

@@ -196,7 +196,8 @@ function chooseTarget(
   const nodeOf = (nodeId: NodeId) => metadata.nodes.get(nodeId) as Node
   const staying = sources.filter(nodeId => nodeId !== from && mayStore(nodeOf(nodeId))).map(nodeOf)
   const racks = new Set(staying.map(({ rack }) => rack))
-  const machines = new Set(staying.map(machineOf))
+  const machine = (node: Node) => machineOf(node, metadata.nodes.values())
+  const machines = new Set(staying.map(machine))
   const addsRack = (nodeId: NodeId) => !racks.has(nodeOf(nodeId).rack)
   // A drain has time, and the replica would be moved to that rack afterwards.
   if (reason === 'drain' && able.some(addsRack) && !idle.some(addsRack)) return undefined
@@ -206,7 +207,7 @@ function chooseTarget(
       +isCopy(b) - +isCopy(a) ||
       +addsRack(b) - +addsRack(a) ||
       +relief.isCrowded(a) - +relief.isCrowded(b) ||
-      +machines.has(machineOf(nodeOf(a))) - +machines.has(machineOf(nodeOf(b))) ||
+      +machines.has(machine(nodeOf(a))) - +machines.has(machine(nodeOf(b))) ||
       loadOf(loads, a).copies - loadOf(loads, b).copies ||
       a - b,
   )

@@ -70,6 +70,22 @@ describe('the next segment', () => {
     assert.deepEqual([machines(next()), next()?.replicas.length], [2, 3])
   })
 
+  it('tells machines apart by their inter-node hosts behind one address', () => {
+    const cluster = new TestCluster().withNodes('', '', '', '', '', '')
+    const hostOf = (nodeId: number) => 'aabbcc'[nodeId - 1] as string
+    for (const [nodeId, registered] of cluster.metadata.nodes) {
+      const addresses = [
+        { name: 'kafka', host: 'balancer', port: 9092 },
+        { name: 'peer', host: hostOf(nodeId), port: 9093 },
+      ]
+      cluster.metadata.nodes.set(nodeId, { ...registered, addresses })
+    }
+    const { next } = withTopic(cluster)
+    for (let preferred = 1; preferred <= 6; preferred++) {
+      assert.equal(new Set(nodesOf(next({ preferred: node(preferred) }))?.map(hostOf)).size, 3)
+    }
+  })
+
   it('changes the writer in a rotation, to who writes least, while there is another', () => {
     const cluster = new TestCluster().withNodes('', '', '')
     const { partition, next } = withTopic(cluster)

@@ -174,7 +174,7 @@ function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], curren
       diskId,
       incarnation,
       rack,
-      machine: machineOf(registered),
+      machine: machineOf(registered, metadata.nodes.values()),
       mayWrite: mayWrite(registered),
       mayStore: mayStore(registered),
       writers: isOpen && current?.writer === nodeId ? writers - 1 : writers,

@@ -317,6 +317,7 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
   const sharing = (domainOf: (node: Pick<Node, 'rack' | 'addresses'>) => string, replica: Replica) =>
     segment.replicas.filter(other => domainOf(nodeOf(other)) === domainOf(nodeOf(replica))).length
   const rackOf = ({ rack }: Pick<Node, 'rack'>) => rack
+  const machine = (node: Pick<Node, 'addresses'>) => machineOf(node, round.metadata.nodes.values())
   const crowding = ({ nodeId }: Replica) =>
     relief.isCrowded(nodeId) && !compactsOn(round, id, record, nodeId) ? relief.shareOf(nodeId) : 0
   const surplus = segment.replicas.filter(replica => !isAssigned(replica))
@@ -330,7 +331,7 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
       crowding(b) - crowding(a) ||
       +isLeader(a) - +isLeader(b) ||
       sharing(rackOf, b) - sharing(rackOf, a) ||
-      sharing(machineOf, b) - sharing(machineOf, a) ||
+      sharing(machine, b) - sharing(machine, a) ||
       loadOf(round.loads, b.nodeId).copies - loadOf(round.loads, a.nodeId).copies ||
       b.nodeId - a.nodeId,
   )

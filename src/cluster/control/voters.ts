@@ -120,7 +120,7 @@ function candidateOf({ metadata, isLive, isAbsent }: QuorumView, seat: Seat): Ca
   const node = metadata.nodes.get(nodeId)
   const unfit = !mayVote(node) ? costs.draining : !mayStore(node) ? costs.storesNothing : 0
   const cost = isAbsent(nodeId) ? costs.absent : unfit
-  const machine = node === undefined ? '' : machineOf(node)
+  const machine = node === undefined ? '' : machineOf(node, metadata.nodes.values())
   return { nodeId, diskId, role, isLive: isLive(nodeId), rack: node?.rack ?? '', machine, cost }
 }
 

@@ -3,7 +3,7 @@ import { topicIdText } from '../../base/ids.ts'
 import { type AccessRule, accessRules, type OpenRule } from '../../broker/access/api-permissions.ts'
 import type { GroupView } from '../../broker/gateway/group-view.ts'
 import { type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
-import { hostSeen } from '../../cluster/metadata.ts'
+import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
 import type { SegmentFacts, Topic } from '../../engine/api/storage.ts'
@@ -315,7 +315,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
           addresses.length === 0 && nodeId === self
             ? doors()
             : Object.fromEntries(
-                addresses.map(address => [
+                clientAddressesOf({ addresses }, nodes).map(address => [
                   address.name,
                   addressText({ host: hostSeen(address, 'localhost'), port: address.port }),
                 ]),

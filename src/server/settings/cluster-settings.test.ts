@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { hostname } from 'node:os'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
+import { clientAddressesOf } from '../../cluster/metadata.ts'
 import { registeredAddresses } from './cluster-settings.ts'
 import { readSettings, type Settings } from './settings.ts'
 
@@ -82,10 +83,16 @@ describe('a node of a cluster', () => {
       { name: 'kafka', host: 'b.example', port: 19092 },
       { name: 'http', host: 'b.example', port: 8080 },
     ])
-    const hosts = registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, doors).map(
-      ({ host }) => host,
-    )
-    assert.deepEqual(hosts, ['outside.example', 'outside.example'])
+    const advertising = {
+      addresses: registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, doors),
+    }
+    const hostsBeside = (host: string, port: number) =>
+      clientAddressesOf(advertising, [advertising, { addresses: [{ name: 'kafka', host, port }] }]).map(
+        ({ host }) => host,
+      )
+    assert.deepEqual(hostsBeside('other.example', 19092), ['outside.example', 'outside.example'])
+    assert.deepEqual(hostsBeside('outside.example', 19093), ['outside.example', 'outside.example'])
+    assert.deepEqual(hostsBeside('outside.example', 19092), ['outside.example', 'b.example'], 'behind one address')
   })
 
   it('shares a secret with the others, whatever an editor left around it', () => {

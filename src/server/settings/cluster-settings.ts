@@ -6,7 +6,7 @@
 import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { type NodeAddress, sameHost } from '../../cluster/metadata.ts'
+import { type NodeAddress, peerListener, sameHost } from '../../cluster/metadata.ts'
 import { type Address, addressText, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
 import { anyNode, type PeerAddress } from '../../wire/peer-join.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
@@ -224,7 +224,10 @@ export function registeredAddresses(
   const others = Object.entries(doors).flatMap(([name, door]) =>
     door === null ? [] : [{ name, host, port: door.port }],
   )
-  return [...kafka.addresses(host), ...others]
+  // Other nodes may advertise the same address, and only the inter-node one tells them apart then (`machineOf`).
+  const own = ownAddress(cluster)
+  const peer = cluster.isOneMachine || own.host === host ? [] : [{ name: peerListener, ...own }]
+  return [...kafka.addresses(host), ...others, ...peer]
 }
 
 export function isEveryAddress(host: string): boolean {

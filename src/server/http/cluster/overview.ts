@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { accessRules } from '../../../broker/access/api-permissions.ts'
 import { clusterHistory } from '../../../broker/activity/history.ts'
 import { type Point, slotMs } from '../../../broker/activity/ring.ts'
-import { hostSeen } from '../../../cluster/metadata.ts'
+import { clientAddressesOf, hostSeen } from '../../../cluster/metadata.ts'
 import { type ClusterProblem, metadataBehind, statusOf } from '../../../engine/api/cluster-findings.ts'
 import type { Topic, Traffic } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
@@ -98,9 +98,10 @@ export async function describeListeners(seen: Seen, { query }: ReadCall): Promis
   parametersIn(query, [])
   const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
   const engine = seen.engine()
-  const others = maySeeCluster(seen) ? engine.nodes().filter(({ nodeId }) => nodeId !== engine.nodeId) : []
+  const nodes = engine.nodes()
+  const others = maySeeCluster(seen) ? nodes.filter(({ nodeId }) => nodeId !== engine.nodeId) : []
   const otherNodes = others.flatMap(({ nodeId: id, addresses }) => {
-    const address = addresses.find(({ name }) => name === 'http')
+    const address = clientAddressesOf({ addresses }, nodes).find(({ name }) => name === 'http')
     return address ? { id, http: addressText({ host: hostSeen(address, 'localhost'), port: address.port }) } : []
   })
   return { command, createsTopics: false, listeners: [], ...seen.clientSettings?.(), otherNodes }
