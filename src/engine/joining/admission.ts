@@ -2,6 +2,7 @@
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../node/node.ts'
 import type { JoinResponse, PeerAddress } from '../../wire/peer-join.ts'
 import { nodesText } from '../api/cluster-findings.ts'
@@ -43,12 +44,25 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   const unreachable = await request.dialBack()
   if (unreachable !== null) return { is: 'unreachable', why: unreachable }
   if ((await raiseLevelPastDownNodes(node, elastic)) !== null) return oldRelease(outdatedNodes(node.metadata, elastic))
-  const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: known() })
+  const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: withReservedId(node, known()) })
   // The next request says why, if the reason lasts.
   if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }
   const nodeId = outcome.value as NodeId
   const nodes = known().filter(other => other.nodeId !== nodeId)
   return { is: 'admitted', clusterId, nodeId, nodes, storeUrl: node.metadata.storeUrl }
+}
+
+/** Other nodes may be joining at the same time, each with the next id. */
+const joiningMax = 100
+
+/**
+ * A new id is above all known ones, so naming `sharedBrokerId` skips it. The command itself cannot do that: every release must apply it
+ * with the same result.
+ */
+function withReservedId({ metadata }: Node, known: readonly PeerAddress[]): readonly PeerAddress[] {
+  const used = [...metadata.nodes.keys(), ...metadata.removedNodes.keys(), ...metadata.peers.keys()]
+  const gap = sharedBrokerId - Math.max(...used, ...known.map(({ nodeId }) => nodeId))
+  return gap > 0 && gap <= joiningMax ? [...known, { nodeId: sharedBrokerId, host: '', port: 0 }] : known
 }
 
 /** A node that has just died counts as up until its lease is over. */
