@@ -127,8 +127,9 @@ import { FetchWaits } from './records/fetch-waits.ts'
 import { ProduceOrders } from './records/produce-order.ts'
 import { RecordTimes } from './records/record-times.ts'
 import { TransactionalAppends } from './records/transactional-appends.ts'
+import { Relay } from './relay/relay.ts'
 import { TopicNews } from './request/catch-up.ts'
-import { type ConnectionContext, peerConnection, type RequestContext } from './request/context.ts'
+import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
 import type { Answer, Handler } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { ReadReferrals } from './request/nearest-replica.ts'
@@ -137,7 +138,6 @@ import { TopicMaker } from './request/topic-creation.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
 import type { CursorDoor } from './text/partition-cursor.ts'
 import { TakeServer } from './text/take-server.ts'
-import { Zones } from './zones/zones.ts'
 
 export const handlers: readonly Handler[] = [
   produce,
@@ -264,8 +264,8 @@ export interface RequestFacts {
 export class Broker implements AsyncDisposable {
   /** Of all requests since this broker was made. */
   readonly requests = new RequestStats()
-  /** Null without other nodes, or without an object store. */
-  readonly zones: Zones | null
+  /** Null on a standalone node. */
+  readonly relay: Relay | null
   readonly queues: NodeQueues
   readonly activity: Activity
   readonly #handlers: ReadonlyMap<number, Handler>
@@ -316,18 +316,15 @@ export class Broker implements AsyncDisposable {
       calls === null
         ? null
         : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local, knowsNearOffsets })
-    const objects = storage.archive?.relayObjects
-    const serve = (frame: Rope) =>
-      this.handlePeer(frame).catch(error => {
+    const objects = storage.archive?.relayObjects ?? null
+    const serve = (frame: Rope, connection: ConnectionContext) =>
+      this.handlePeer(frame, connection).catch(error => {
         if (isFatal(error)) onFatal(error)
         return null
       })
-    const zones =
-      forwarder === null || objects === undefined
-        ? null
-        : new Zones({ storage, clock, random, forwarder, objects, readHere, serve })
-    this.zones = zones
-    this.#handlers = new Map(handlers.map(one => [one.api.key, zones?.withRelay(one) ?? one]))
+    const relay = forwarder === null ? null : new Relay({ storage, clock, random, forwarder, objects, readHere, serve })
+    this.relay = relay
+    this.#handlers = new Map(handlers.map(one => [one.api.key, relay?.withRelay(one) ?? one]))
     this.queues = new NodeQueues({
       storage,
       clock,
@@ -344,7 +341,7 @@ export class Broker implements AsyncDisposable {
       onFatal,
     })
     this.#parts = {
-      relaying: zones,
+      relaying: relay,
       served,
       storage,
       clock,
@@ -394,7 +391,7 @@ export class Broker implements AsyncDisposable {
       outcomesHandler(transactions),
       ...queueHandlers(this.queues),
       ...queueStateHandlers(queueStore),
-      ...(zones?.peerHandlers ?? []),
+      ...(relay?.peerHandlers ?? []),
       ...(this.#takes?.handlers ?? []),
       ...copyHandlers(storage),
       ...stagingHandlers(storage),
@@ -460,12 +457,17 @@ export class Broker implements AsyncDisposable {
     await Promise.all([this.#takes?.close(), this.queues.handOver()])
   }
 
+  /** Whether the client may lose records when this node closes its connection under a request. */
+  mayDropRecords(connection: ConnectionContext): boolean {
+    return this.relay?.mayDropRecords({ parts: this.#parts, connection }) ?? false
+  }
+
   /** Answers what waits for something that will not come any more; what still comes is refused or fails. */
   async close(): Promise<void> {
     this.activity.stop()
     await this.handOver()
     await this.queues.close()
-    this.zones?.close()
+    await this.relay?.close()
     await this.#parts.cluster?.close()
     await this.#handOn()
     this.#leftOpen.close()
@@ -514,7 +516,7 @@ export class Broker implements AsyncDisposable {
     const encode = (answer: Answer<Api>) => {
       this.requests.note(api, answer, this.#parts.clock.monotonicMs() - beganMs)
       const plain = answer === null ? null : encodeResponse(api, version, correlationId, answer)
-      const hasQuota = this.#quotas.isOn && connection !== peerConnection
+      const hasQuota = this.#quotas.isOn && isOfClient(connection)
       const usage = { api, busyMs, requestBytes: frame.length, answerBytes: plain?.length ?? 0 }
       const quietMs = hasQuota ? this.#quotas.chargeRequest(context, usage) : 0
       if (quietMs === 0) return plain === null ? null : withReleases(plain, context.releases)
@@ -550,8 +552,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Answers a request of another node (`io/network.ts`, `Calls`): neither it nor the answer begins with its length. */
-  async handlePeer(frame: ArrivedFrame): Promise<AnswerFrame | null> {
-    const answer = await this.handle(frame, peerConnection)
+  async handlePeer(frame: ArrivedFrame, connection = peerConnection): Promise<AnswerFrame | null> {
+    const answer = await this.handle(frame, connection)
     if (answer === null) return null
     const { release } = answer
     const bare = sliceRope(answer, frameLengthBytes, answer.length)

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import { apis } from '../wire/api-keys.ts'
 import { batchOf, errorIn, settle } from './testing/test-broker.ts'
-import { TestCluster, type TestNode } from './testing/test-cluster.ts'
+import { passing, TestCluster, type TestNode } from './testing/test-cluster.ts'
 
 const asked = { numPartitions: 3, replicationFactor: 3, assignments: [], configs: [] }
 
@@ -70,11 +70,14 @@ test('every node tells of the same nodes, controller, leaders and replicas', asy
 })
 
 test('a client is told the addresses of the listener by which it came', async () => {
-  const all = new TestCluster(2)
-  const { storage } = all.node(2)
-  storage.addresses = [...storage.addresses, { name: 'INSIDE', host: '10.0.0.2', port: 7 }]
+  const all = new TestCluster(3)
+  for (const { storage } of [all.node(2), all.node(3)])
+    storage.addresses = [...storage.addresses, { name: 'INSIDE', host: `10.0.0.${storage.nodeId}`, port: 7 }]
   const inside = await all.node(1).ask(apis.metadata, 12, { topics: [] }, { listener: 'INSIDE' })
-  assert.deepEqual(inside.brokers, [{ nodeId: 2, host: '10.0.0.2', port: 7, rack: null }])
+  assert.deepEqual(
+    inside.brokers,
+    [2, 3].map(nodeId => ({ nodeId, host: `10.0.0.${nodeId}`, port: 7, rack: null })),
+  )
 })
 
 test('a partition without a leader has none anywhere', async () => {
@@ -83,14 +86,14 @@ test('a partition without a leader has none anywhere', async () => {
   const { topic } = await metadata(all.node(2))
   const [partition] = topic.partitions
   assert.deepEqual([errorIn(partition), partition?.leaderId], ['LEADER_NOT_AVAILABLE', -1])
-  const refused = await produce(all.node(2))
+  const refused = await passing(all, produce(all.node(2)))
   assert.equal(errorIn(refused.partition), 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual([refused.partition.currentLeader, refused.nodeEndpoints], [{ leaderId: -1, leaderEpoch: 1 }, []])
 })
 
 for (const version of [9, 10, 12]) {
-  test(`Q8 Produce ${version} to a node that does not lead is told who does`, async () => {
-    const all = await withTopic()
+  test(`Q8 Produce ${version} to a node that does not lead, and does not forward, is told who does`, async () => {
+    const all = await withTopic({ 'tidelog.produce.forward': 'false' })
     const { partition, nodeEndpoints } = await produce(all.node(2), 0, version)
     assert.equal(errorIn(partition), 'NOT_LEADER_OR_FOLLOWER')
     assert.equal(partition.currentLeader.leaderId, version >= 10 ? 1 : -1)

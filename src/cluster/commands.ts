@@ -82,10 +82,12 @@ export const elastic = 10
 export const diskless = 11
 /** Group configs, and the records of consumer, share and streams groups, which earlier programs would drop. */
 export const queues = 12
+/** A node takes forwarded requests (`broker/relay/`). Nodes only register this level: nothing raises the metadata to it. */
+export const forwarding = 13
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */
-export const newestFeatureLevel = queues
+export const newestFeatureLevel = forwarding
 
 /** What a program says that meets metadata of a newer one; `what` is its beginning. */
 export function tooNew(what: string): TidelogError {

@@ -434,6 +434,12 @@ const otherConfigs = [
     doc: 'The topics that get their own series in /metrics; * is a wildcard.',
   },
   {
+    name: 'tidelog.produce.forward',
+    type: 'boolean',
+    default: 'true',
+    doc: "Whether a broker forwards a producer's batches to the partition's leader. With false it responds with NOT_LEADER_OR_FOLLOWER, as Kafka does, except on a shared listener.",
+  },
+  {
     name: 'tidelog.request.budget.bytes',
     type: 'long',
     default: '134217728',

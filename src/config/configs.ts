@@ -36,6 +36,7 @@ export interface BrokerSettings {
   readonly followersServe: boolean
   /** The zone of a listener's clients, by the listener's name in capitals. */
   readonly listenerZones: ReadonlyMap<string, string>
+  readonly forwardsProduce: boolean
   readonly requestBytesMax: number
   /** -1 for never. */
   readonly connectionIdleMsMax: number
@@ -343,6 +344,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       rack: given.get('broker.rack') || null,
       followersServe: given.get('replica.selector.class') !== 'leader',
       listenerZones: listenerZonesIn(given.get('tidelog.listener.zones') ?? ''),
+      forwardsProduce: flag('tidelog.produce.forward'),
       requestBytesMax: number('socket.request.max.bytes'),
       connectionIdleMsMax: number('connections.max.idle.ms'),
       sessionMsMax: number('connections.max.reauth.ms'),

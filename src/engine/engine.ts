@@ -59,6 +59,7 @@ import { skewTexts } from './health/clock-skew.ts'
 import { ClusterNews } from './health/cluster-health.ts'
 import { ShareNews } from './health/share-news.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
+import { NodeList } from './node-list.ts'
 import { OpenTopics, reportUnknown } from './open-topics.ts'
 import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
@@ -123,6 +124,7 @@ export class Engine implements Storage, AsyncDisposable {
     }),
   })
   readonly #admin: TopicAdmin
+  readonly #nodeList = new NodeList()
   readonly #listeners = new Set<() => void>()
   readonly #addresses: NodeAddress[] = []
   readonly #registered = Promise.withResolvers<void>()
@@ -423,12 +425,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   nodes(): readonly ClusterNode[] {
-    const nodes = [...this.node.metadata.nodes]
-    return nodes
-      .sort(([a], [b]) => a - b)
-      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses }]) => {
-        return { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, role, addresses }
-      })
+    return this.#nodeList.of(this.node.metadata.nodes)
   }
 
   get incarnation(): number {
@@ -437,6 +434,10 @@ export class Engine implements Storage, AsyncDisposable {
 
   get isLeased(): boolean {
     return this.node.isLeased
+  }
+
+  get leaselessMs(): number {
+    return this.node.leaselessMs
   }
 
   async catchUp(): Promise<boolean> {

@@ -196,6 +196,10 @@ export class Node implements NodeView {
     return chain !== null && this.ports.clock.monotonicMs() < chain.leaseUntilMs
   }
 
+  get leaselessMs(): number {
+    return Math.max(this.ports.clock.monotonicMs() - (this.chain?.leaseUntilMs ?? Number.NEGATIVE_INFINITY), 0)
+  }
+
   get isRegistered(): boolean {
     return this.#registration.isRegistered
   }

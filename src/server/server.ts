@@ -232,8 +232,11 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
     startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)
   await engine.checkStore('registered')
   await settleUsers(startup, engine, authenticator)
-  // The first step of a stop, while clients are still served.
-  opened.defer(() => backend.handOver())
+  // The first steps of a stop, while clients are still served.
+  opened.defer(async () => {
+    await backend.handOver()
+    await kafka.part(connection => backend.broker.mayDropRecords(connection))
+  })
   recovery.watch.onWait = () => {}
   await admitted
   await listeners.admit()

@@ -1,5 +1,6 @@
 /** What has configs, by Kafka's numbers, and who may look at them or change them. */
 
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { ConfigType } from '../../config/topic-config-table.ts'
 import { topicNameProblem } from '../../config/topic-names.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -93,6 +94,10 @@ export function findNamedTopic({ parts }: RequestContext, name: string): Topic |
 export function brokerNameRefusal({ parts }: RequestContext, name: string): ConfigRefusal | null {
   const own = String(parts.storage.nodeId)
   if (name === own) return null
+  if (name === String(sharedBrokerId)) {
+    const remedy = 'Change the default of all brokers, or connect to one node by a listener that is not shared.'
+    return invalid(`Broker ${name} stands for all brokers behind a shared address. ${remedy}`)
+  }
   const what = /^[+-]?\d+$/.test(name) ? 'names another broker' : 'is not a number'
   return { error: 'INVALID_REQUEST', message: `The name of the resource ${what}; this broker is ${own}.` }
 }

@@ -9,19 +9,27 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ApiVersionsRequest, ApiVersionsResponse } from '../../wire/messages/api-versions.ts'
 import { featuresOf } from '../request/features.ts'
 import { handler } from '../request/handler.ts'
+import { sharedListenerOf } from '../request/nodes.ts'
 
 const softwareForm = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
+
+/** Share consumers need a connection to each leader, which a shared listener cannot offer. */
+const needLeaders: readonly Api[] = [apis.shareFetch, apis.shareAcknowledge]
 
 export const apiVersions = handler({
   api: apis.apiVersions,
 
-  handle(request: ApiVersionsRequest, { version, parts }): ApiVersionsResponse {
+  handle(request: ApiVersionsRequest, context): ApiVersionsResponse {
+    const { version, parts, connection } = context
     const named = softwareForm.test(request.clientSoftwareName) && softwareForm.test(request.clientSoftwareVersion)
     if (version >= 3 && !named) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
-    const features = featuresOf(parts.served)
+    if (version >= 3) parts.relaying?.noteSoftware(connection)
+    const isShared = sharedListenerOf(context) !== null
+    const served = isShared ? parts.served.filter(api => !needLeaders.includes(api)) : parts.served
+    const features = featuresOf(served)
     return {
       errorCode: kafkaErrors.NONE,
-      apiKeys: parts.served.map(advertisement),
+      apiKeys: served.map(advertisement),
       supportedFeatures: features
         .filter(({ levelMin }) => version >= 4 || levelMin > 0)
         .map(({ name, levelMin, levelMax }) => ({ name, minVersion: levelMin, maxVersion: levelMax })),

@@ -11,7 +11,7 @@ import { operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { clusterOperations } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { controllerSeenBy, endpointOf } from '../request/nodes.ts'
+import { controllerSeenBy, endpointOf, sharedBrokerOf } from '../request/nodes.ts'
 
 const endpointTypes = { brokers: 1, controllers: 2 } as const
 
@@ -43,6 +43,8 @@ export const describeCluster = handler({
 })
 
 function brokers(context: RequestContext, withFenced: boolean) {
+  const shared = sharedBrokerOf(context)
+  if (shared !== null) return [{ ...shared, brokerId: shared.nodeId, isFenced: false }]
   return context.parts.storage.nodes().flatMap(node => {
     const endpoint = node.role !== 'storage' && (node.isUp || withFenced) ? endpointOf(node, context) : null
     if (endpoint === null) return []

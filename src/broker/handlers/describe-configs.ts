@@ -31,6 +31,7 @@ import {
 } from '../admin/described-configs.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { sharedBrokerOf } from '../request/nodes.ts'
 import { replicationFactorDefault, storageNodeCount } from '../request/replica-placement.ts'
 
 type Asked = DescribeConfigsRequest['resources'][number]
@@ -92,18 +93,21 @@ function configsOf(
   context: RequestContext,
 ): readonly DescribedConfig<number>[] | ConfigRefusal {
   const { configs } = context.parts
+  // The broker that a shared listener shows is described by the node that received the request.
+  const wrongName = () =>
+    name === String(sharedBrokerOf(context)?.nodeId ?? '') ? null : brokerNameRefusal(context, name)
   if (type === resourceTypes.topic) {
     const topic = findNamedTopic(context, name)
     return 'error' in topic ? topic : describeTopicConfigs(configs, topic, storageNodeCount(context.parts.storage))
   }
   if (type === resourceTypes.broker) {
     if (name === '') return describeClusterConfigs(configs)
-    return brokerNameRefusal(context, name) ?? describeBrokerConfigs(configs, factsOf(context))
+    return wrongName() ?? describeBrokerConfigs(configs, factsOf(context))
   }
   if (name === '') return { error: 'INVALID_REQUEST', message: 'The resource has no name.' }
   if (type === resourceTypes.group)
     return describeGroupConfigs(configs, groupConfigsOf(context.parts.storage).overrides(name))
-  return (type === resourceTypes.brokerLogger ? brokerNameRefusal(context, name) : null) ?? []
+  return (type === resourceTypes.brokerLogger ? wrongName() : null) ?? []
 }
 
 /** What this node's configs are in fact, whether they were chosen by options, by the first start or by the machine. */

@@ -35,12 +35,14 @@ import {
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
 import { askedPartition, byRank, type FetchPartition, type IdlePartitions } from '../records/idle-partitions.ts'
-import { type ReadHere, zoneOf } from '../request/client-zone.ts'
+import { zoneOf } from '../request/client-zone.ts'
 import { peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
 import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '../request/nearest-replica.ts'
+import { sharedListenerOf } from '../request/nodes.ts'
+import type { ReadHere } from '../request/relaying.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 type TopicAnswer = FetchResponse['responses'][number]
@@ -54,7 +56,9 @@ const nothingChanged: ReadonlySet<number> = new Set()
 export const fetch = handler({
   api: apis.fetch,
 
-  async handle(request: FetchRequest, context): Promise<FetchResponse> {
+  async handle(given: FetchRequest, context): Promise<FetchResponse> {
+    // A client of a shared listener cannot go to the nearest replica.
+    const request = given.rackId !== '' && sharedListenerOf(context) !== null ? { ...given, rackId: '' } : given
     const plan = planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
     const { session, idle } = plan
@@ -176,7 +180,8 @@ function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestCo
 }
 
 function mayBeRelayed({ rackId }: FetchRequest, context: RequestContext): boolean {
-  return context.parts.relaying != null && (rackId !== '' || zoneOf(context) !== null)
+  if (sharedListenerOf(context) !== null) return true
+  return context.parts.relaying?.hasZones === true && (rackId !== '' || zoneOf(context) !== null)
 }
 
 function isOfFollower({ replicaId, replicaState }: FetchRequest): boolean {

@@ -2,6 +2,7 @@
  * Produce: one record batch per partition, appended in the order in which the request names them. acks=1 is answered when
  * this node's disk has the batches, acks=-1 when the acknowledgement quorum has; each partition has an outcome of its own.
  * A retriable error is shared by that partition's batches that are under way on the connection (`produce-order.ts`).
+ * In a cluster a batch goes to whichever node leads its partition (`relay/forwarded-appends.ts`).
  * acks=0 is never answered; when something goes wrong the connection closes, the only way left to say so.
  *
  * 3-8 fixed lengths, 9+ compact. 5+ log start offset, 7+ zstd, 8+ errors per record and messages, 10+ says who leads instead,
@@ -11,13 +12,14 @@ import type { TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import { isFatal } from '../../engine/api/faults.ts'
-import type { Acks, AppendOutcome, Batch, PartitionStore } from '../../engine/api/storage.ts'
+import type { Acks, AppendOutcome, Batch, PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ProduceRequest, ProduceResponse } from '../../wire/messages/produce.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { readBatchHeaderOfRope, transactionalBit } from '../../wire/record-batch.ts'
+import { validateBatch } from '../../wire/validate-batch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import {
   appendBatch,
@@ -30,11 +32,12 @@ import {
   timedOutAppend,
 } from '../records/append.ts'
 import type { BatchPlace, ProduceOrder } from '../records/produce-order.ts'
-import { type Relaying, ZoneView } from '../request/client-zone.ts'
-import { peerConnection, type RequestContext } from '../request/context.ts'
+import { zoneOf } from '../request/client-zone.ts'
+import { isOfClient, peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
+import { sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 type AskedTopic = ProduceRequest['topicData'][number]
@@ -65,10 +68,10 @@ export const produce = handler({
     const appends = new Appends(hasOrder ? produceOrders.of(context.connection) : null)
     const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
     const untilMs = clock.monotonicMs() + waitMs
-    const view = ZoneView.of(context)
+    const isRelayed = usesRelay(context)
     let topics: TopicAppends[] = []
     try {
-      topics = request.topicData.map(topic => appendTopic(topic, request, context, appends, untilMs, view))
+      topics = request.topicData.map(topic => appendTopic(topic, request, context, appends, untilMs, isRelayed))
       await appends.settled(clock, waitMs)
       if (appends.areStored) context.releaseRequest?.()
     } finally {
@@ -136,7 +139,7 @@ function appendTopic(
   context: RequestContext,
   appends: Appends,
   untilMs: number,
-  view: ZoneView | null,
+  isRelayed: boolean,
 ): TopicAppends {
   const topic = findTopic(context, accessRules.produce, context.version >= 13, name, topicId)
   const refusal = refuseRequest(request) ?? (typeof topic === 'string' ? null : refuseTopic(topic))
@@ -144,12 +147,12 @@ function appendTopic(
   const appended = partitionData.map(({ index, records }) => {
     const place = appends.place(context.version >= 13 ? topicId : name, index)
     const one: Appended = { index, place, outcome: timedOutAppend }
-    const partition = findPartition(context, topic, index, -1)
-    const zoned = view === null || refusal !== null || typeof topic === 'string' ? undefined : topic.partitions[index]
-    const relayed = view && zoned && relayBatch({ partition: zoned, records, place }, view, request, context, untilMs)
+    const mayRelay = isRelayed && refusal === null && typeof topic !== 'string'
+    const relayed = mayRelay ? relayBatch({ topic, index, records }, place, request, context, untilMs) : null
+    const partition = relayed === null ? findPartition(context, topic, index, -1) : 'NONE'
     if (refusal !== null) one.outcome = refusal
     else if (relayed instanceof Promise) appends.add(one, relayed)
-    else if (relayed != null) conclude(one, relayed)
+    else if (relayed !== null) conclude(one, relayed)
     else if (rules === null || typeof topic === 'string' || typeof partition === 'string') {
       const header = place === null || records === null ? null : readBatchHeaderOfRope(records)
       if (header !== null) place?.order.arrive(place, header, null)
@@ -160,8 +163,6 @@ function appendTopic(
       const appending = appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
       if (appending instanceof Promise) appends.add(one, appending)
       else conclude(one, appending)
-      if (view !== null && partition.isStored === true && appending instanceof Promise)
-        context.parts.relaying?.noteOwnAppend(context.connection, partition, appending)
     }
     return one
   })
@@ -184,28 +185,34 @@ function mayUseId({ transactionalId }: ProduceRequest, { parts, principal }: Req
   return transactionalId === null || parts.access.check(principal, accessRules.endTxn, transactionalId)
 }
 
-/** For a client with a zone. Null if the batch is handled as that of any other client. */
+/** Null if this node appends or refuses the batch by itself, as Kafka does. */
 function relayBatch(
-  { partition, records, place }: { partition: PartitionStore; records: Rope | null; place: BatchPlace | null },
-  view: ZoneView,
+  { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
+  place: BatchPlace | null,
   request: ProduceRequest,
   context: RequestContext,
   untilMs: number,
 ): RefusedAppend | Promise<AppendOutcome> | null {
-  const relaying = context.parts.relaying as Relaying
-  const wouldOvertake = relaying.isAtFormerWriter(context.connection, partition)
-  if (!wouldOvertake && !view.isRelayedHere(partition)) {
-    if (partition.isStored === true) partition.noteZone?.(view.zone, records?.length ?? 0)
-    return null
-  }
+  const { relaying, storage } = context.parts
+  const partition = topic.partitions[index]
+  if (relaying == null || partition === undefined) return null
   const header = records === null ? null : readBatchHeaderOfRope(records)
-  const refusal = header === null ? null : (place?.order.arrive(place, header, null) ?? null)
+  if (header === null) return validateBatch(records, rulesOf(topic, context.version, 0)) as RefusedAppend
+  const refusal = place?.order.arrive(place, header, partition.leader === storage.nodeId ? partition : null) ?? null
   if (refusal !== null) return refusal
-  if (wouldOvertake) return noPartition('NOT_LEADER_OR_FOLLOWER')
-  const isTransactional = header !== null && (header.attributes & transactionalBit) !== 0
+  const isTransactional = (header.attributes & transactionalBit) !== 0
   if (isTransactional && !mayUseId(request, context)) return notTheirs
   const transactionalId = isTransactional ? request.transactionalId : null
-  return relaying.append({ partition, records, acks: request.acks as Acks, transactionalId, untilMs }, context)
+  const acks = request.acks as Acks
+  const batch = { topic, partition, records, acks, produceVersion: context.version, transactionalId, untilMs }
+  return relaying.append(batch, header, place, context)
+}
+
+/** With `tidelog.produce.forward=false`, only the clients of a zone or of a shared listener need the relay. */
+function usesRelay(context: RequestContext): boolean {
+  const { parts, connection } = context
+  if (parts.relaying == null || !isOfClient(connection)) return false
+  return parts.configs.settings.forwardsProduce || sharedListenerOf(context) !== null || zoneOf(context) !== null
 }
 
 function refuseRequest({ acks }: ProduceRequest): Outcome | null {
@@ -305,7 +312,7 @@ function answerPartition({ index, outcome }: Appended): PartitionAnswer {
 function closeOnError(topics: readonly TopicAppends[]): null {
   for (const { appended } of topics) {
     for (const { index, outcome } of appended) {
-      if (outcome.error === 'NONE' || outcome === timedOutAppend) continue
+      if (outcome.error === 'NONE' || outcome.error === timedOutAppend.error) continue
       throw new ProtocolError(`partition ${index} failed, which acks=0 cannot report: ${outcome.message}`)
     }
   }

@@ -13,6 +13,7 @@ import type {
   Topic,
 } from '../../engine/api/storage.ts'
 import { recordErrorsMax } from '../../engine/partition/record-validation.ts'
+import type { Clock } from '../../io/clock.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -33,11 +34,29 @@ export type RefusedAppend = Exclude<AppendOutcome, { readonly error: 'NONE' }>
 export interface OrderedPlace extends BatchOrder {
   readonly order: {
     readonly id: number
+    readonly mayWait?: boolean
     /** Returns the refusal that the batch shares with an earlier one. */
     arrive(place: OrderedPlace, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
   }
 }
 
+/** A batch of a Produce request, on any node. Access has been checked. */
+export interface ProducedBatch {
+  readonly topic: Topic
+  readonly partition: PartitionStore
+  readonly records: Rope | null
+  readonly acks: Acks
+  readonly produceVersion: number
+  readonly transactionalId: string | null
+  readonly untilMs: number
+}
+
+export const notLeaderYet: RefusedAppend = { ...noPartition('NOT_LEADER_OR_FOLLOWER'), mayResend: true }
+export const behindRefused: RefusedAppend = {
+  error: 'NOT_LEADER_OR_FOLLOWER',
+  message: 'An earlier batch of this connection was refused, or lost between two nodes.',
+  mayResend: true,
+}
 export const timedOutAppend: RefusedAppend = {
   error: 'REQUEST_TIMED_OUT',
   message: 'The batch was not durable in time; it may be yet.',
@@ -57,6 +76,22 @@ const noTransactionalId: RefusedAppend = {
 
 /** From this version of Produce on, a partition comes into the transaction with its first batch (KIP-890). */
 const addsSince = 12
+
+/** On the partition's leader. */
+export function appendProduced(
+  { topic, partition, records, acks, produceVersion, transactionalId, untilMs }: ProducedBatch,
+  place: OrderedPlace,
+  { clock, transactionalAppends }: { readonly clock: Clock; readonly transactionalAppends: TransactionalAppends },
+): RefusedAppend | Promise<AppendOutcome> {
+  const inTransaction = (batch: Batch) =>
+    appendInTransaction(
+      transactionalAppends,
+      { transactionalId, topic: topic.name, partition, acks, batch },
+      produceVersion,
+    )
+  const rules = rulesOf(topic, produceVersion, clock.nowMs())
+  return appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
+}
 
 /** The caller has checked that the client may use the transactional id. */
 export function appendInTransaction(

@@ -36,6 +36,9 @@ interface Waiting extends TransactionalBatch {
 /** By producer id: what waits for the answer about its first. */
 type Queues = Map<number, Waiting[]>
 
+/** The leader or the coordinator is moving, or the producer's previous transaction is still ending. */
+const passing: ReadonlySet<KafkaErrorName> = new Set(['NOT_ENOUGH_REPLICAS', 'CONCURRENT_TRANSACTIONS'])
+
 export class TransactionalAppends {
   readonly #parts: TransactionalAppendsParts
   readonly #queues = new WeakMap<PartitionStore, Queues>()
@@ -122,7 +125,10 @@ export class TransactionalAppends {
       const batches = missed ?? new MissedBatches()
       this.#missed.set(partition, batches)
       batches.note(batch.header, at)
-      return { error, message: `The batch is not part of a transaction that includes this partition: ${error}.` }
+      const message = `The batch is not part of a transaction that includes this partition: ${error}.`
+      const refusal = { error, message, mayResend: passing.has(error) }
+      batch.place?.refused(refusal)
+      return refusal
     }
     if (missed?.isAfterMissed(batch.header, at) !== true) return partition.append(batch, acks)
     return { error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', message: 'An earlier batch of this producer was refused.' }

@@ -1,51 +1,14 @@
 /**
  * A client's zone, and the node that serves it there. A zone is a rack. A diskless partition has one writer, so a client in another zone
- * talks to a relay: a node of its own zone that passes its requests on (docs/internals/zones.md).
+ * talks to a relay: a node of its own zone that passes its requests on (docs/internals/relay.md).
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { Rope } from '../../base/rope.ts'
-import type { Acks, AppendOutcome, PartitionStore } from '../../engine/api/storage.ts'
-import type { FetchRequest } from '../../wire/messages/fetch.ts'
-import type { Found } from '../records/fetch-read.ts'
-import type { FetchPartition } from '../records/idle-partitions.ts'
-import type { ConnectionContext, RequestContext } from './context.ts'
-import { nodesSeenBy } from './nodes.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { RequestContext } from './context.ts'
+import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
 
 export type ZonedAsker = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
-
-/** A batch that this node passes on. Access has been checked. */
-export interface RelayedBatch {
-  readonly partition: PartitionStore
-  readonly records: Rope | null
-  readonly acks: Acks
-  /** Null unless the client may use it. */
-  readonly transactionalId: string | null
-  readonly untilMs: number
-}
-
-/** Reads partitions that this node has itself, as Fetch does. */
-export type ReadHere = (
-  partitions: readonly FetchPartition[],
-  request: FetchRequest,
-  context: RequestContext,
-) => Promise<readonly Found[]>
-
-/** What handlers need from `broker/zones/`. */
-export interface Relaying {
-  /** Batches of one connection are appended in the order of the calls. */
-  append(batch: RelayedBatch, context: RequestContext): Promise<AppendOutcome>
-  /** A batch of a client with a zone is being appended on this node itself. */
-  noteOwnAppend(connection: ConnectionContext, partition: PartitionStore, appending: Promise<unknown>): void
-  /** Whether batches of the connection are on their way to a node that no longer leads the partition. Newer ones must not overtake them. */
-  isAtFormerWriter(connection: ConnectionContext, partition: PartitionStore): boolean
-  /** Null if none of the partitions is relayed. */
-  read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null
-  /** A consumer is being sent to a relay because of its `client.rack`; or, with `noRelays`, to the writers. */
-  noteRack(asker: ZonedAsker, rack: string): void
-  /** The rack that `noteRack` was told for this client, on any node. */
-  rackOf(asker: ZonedAsker): string | null
-}
 
 /** Noted in place of a rack for a share consumer. Relays do not pass ShareFetch on, so it must see the real leaders. */
 export const noRelays = ''
@@ -53,9 +16,9 @@ export const noRelays = ''
 const zoneKey = 'tidelog_zone='
 const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
 
-/** Of its listener, else of its client id. Null for none, and where there is nobody to relay to. */
+/** Of its listener, else of its client id. Null for none, without an object store, and on a shared listener. */
 export function zoneOf({ parts, connection, clientId }: ZonedAsker): string | null {
-  if (parts.relaying == null) return null
+  if (parts.relaying?.hasZones !== true || sharedListenerOf({ parts, connection }) !== null) return null
   const { listenerZones } = parts.configs.settings
   const ofListener = listenerZones.size === 0 ? undefined : listenerZones.get(connection.listener.toUpperCase())
   if (ofListener !== undefined) return ofListener

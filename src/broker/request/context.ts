@@ -22,8 +22,8 @@ import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
 import type { ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
-import type { Relaying } from './client-zone.ts'
 import type { ReadReferrals } from './nearest-replica.ts'
+import type { Relaying } from './relaying.ts'
 import type { TopicMaker } from './topic-creation.ts'
 
 /** What the server knows of a connection; the same object for all of its requests. */
@@ -33,7 +33,7 @@ export interface ConnectionContext extends QueuedInput {
   readonly alias?: string | undefined
   /** Where the client is, in the form in which Kafka tells it (of a group's members): `/192.0.2.1`. */
   readonly clientHost: string
-  /** The name of the listener that accepted the connection. */
+  /** The name of the listener that accepted the connection. Empty for requests of other nodes and of the gateway. */
   readonly listener: string
   /** The address by which this client reaches this node, told to it in Metadata. */
   readonly advertised: { readonly host: string; readonly port: number }
@@ -79,7 +79,7 @@ export interface BrokerParts {
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: FetchWaits
   readonly readReferrals: ReadReferrals
-  /** Null or left out without other nodes, or without an object store. */
+  /** Null or left out on a standalone node. */
   readonly relaying?: Relaying | null
   readonly topicMaker: TopicMaker
   readonly groups: GroupCoordinator
@@ -98,11 +98,14 @@ export interface BrokerParts {
   readonly onEvent?: (event: BrokerEvent) => void
 }
 
+/** Whether a Kafka client is at the other end. */
+export const isOfClient = ({ listener }: ConnectionContext): boolean => listener !== ''
+
 /** Who asks when a node does. What its client may do has been looked at there. */
 export const peerConnection: ConnectionContext = {
   principal: principalOf('tidelog'),
   clientHost: '',
-  listener: 'PEERS',
+  listener: '',
   advertised: { host: '', port: -1 },
   signal: new AbortController().signal,
 }

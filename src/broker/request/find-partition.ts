@@ -1,10 +1,12 @@
 /** How a request finds a topic and a partition, and what it is told where there is none that this node can serve. */
 import type { TopicId } from '../../base/ids.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { noRelays, type ZonedAsker, ZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
+import { sharedListenerOf } from './nodes.ts'
 
 /** Who asks, of which broker. */
 type Asker = Pick<RequestContext, 'principal' | 'parts'>
@@ -77,8 +79,9 @@ export type PartitionFinder = (
 /** Tells where partitions are, as Metadata and DescribeTopicPartitions do; for the length of one request. */
 export function partitionDescriber(asker: ZonedAsker) {
   const { parts } = asker
+  const isShared = sharedListenerOf(asker) !== null
   const ownZone = ZoneView.shownTo(asker)
-  const rack = ownZone === null ? (parts.relaying?.rackOf(asker) ?? null) : null
+  const rack = ownZone === null && !isShared ? (parts.relaying?.rackOf(asker) ?? null) : null
   const view = rack === null || rack === noRelays ? ownZone : new ZoneView(asker, rack)
   const alive = new Set<number>()
   for (const { nodeId, isUp } of parts.storage.nodes()) if (isUp) alive.add(nodeId)
@@ -88,7 +91,7 @@ export function partitionDescriber(asker: ZonedAsker) {
     return {
       errorCode: isLed ? kafkaErrors.NONE : kafkaErrors.LEADER_NOT_AVAILABLE,
       partitionIndex: index,
-      leaderId: isLed ? leader : -1,
+      leaderId: !isLed ? -1 : isShared ? sharedBrokerId : leader,
       leaderEpoch,
       replicaNodes: replicas,
       isrNodes: inSyncReplicas,

@@ -6,7 +6,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { ZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
-import { type NodeEndpoint, nodeSeenBy } from './nodes.ts'
+import { type NodeEndpoint, nodeSeenBy, sharedListenerOf } from './nodes.ts'
 
 const taught: ReadonlySet<KafkaErrorName> = new Set(['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'])
 
@@ -20,7 +20,7 @@ export class LeaderHints {
 
   /** What goes into the partition's answer: nothing, unless the error is one that the client can learn from. */
   of(error: KafkaErrorName, name: string, id: TopicId, index: number) {
-    if (!taught.has(error)) return null
+    if (!taught.has(error) || sharedListenerOf(this.#context) !== null) return null
     const { storage } = this.#context.parts
     const partition = (storage.topicByName(name) ?? storage.topicById(id))?.partitions[index]
     if (partition === undefined) return null

@@ -1,6 +1,7 @@
 /** How many replicas partitions get, and on which nodes: what clients ask for, held against the nodes that there are. */
 import type { NodeId } from '../../base/ids.ts'
 import { hasStorageRole } from '../../cluster/eligibility.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
 import type { BrokerParts } from './context.ts'
 
@@ -36,7 +37,10 @@ export function assignmentProblem(storage: Storage, nodeIds: readonly number[]):
   const broker = storage.nodes().find(node => !hasStorageRole(node) && nodeIds.includes(node.nodeId))
   if (broker !== undefined) return `names node ${broker.nodeId}, which lacks the storage role.`
   const known = new Set<number>(storage.nodes().map(({ nodeId }) => nodeId))
-  return nodeIds.every(id => known.has(id)) ? null : 'names a node that does not exist.'
+  const unknown = nodeIds.filter(id => !known.has(id))
+  if (unknown.includes(sharedBrokerId))
+    return `names broker ${sharedBrokerId}, which stands for all brokers behind a shared address; use the ids of the nodes: ${[...known].join(', ')}.`
+  return unknown.length === 0 ? null : 'names a node that does not exist.'
 }
 
 /** Numbers that were found to be nodes. */

@@ -38,6 +38,8 @@ export interface EngineClusterOptions {
   /** Of nodes 1, 2, … */
   readonly racks?: readonly string[]
   readonly roles?: readonly NodeRole[]
+  /** The host that a node advertises. */
+  readonly hostOf?: (nodeId: number) => string
   readonly retentionCheckMs?: number
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
@@ -164,7 +166,9 @@ export class EngineCluster implements AsyncDisposable {
 
   /** Clients are sent only to nodes that they can reach. */
   #addressesOf({ nodeId }: Engine) {
-    return this.#options.racks === undefined ? [] : [{ name: 'kafka', host: `node-${nodeId}`, port: 9092 }]
+    const { racks, hostOf } = this.#options
+    const host = hostOf?.(nodeId) ?? (racks === undefined ? null : `node-${nodeId}`)
+    return host === null ? [] : [{ name: 'kafka', host, port: 9092 }]
   }
 
   async #open(identity: NodeIdentity, count: number, disk = new MemoryDisk()): Promise<void> {

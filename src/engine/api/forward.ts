@@ -4,6 +4,7 @@
  *
  * A request may reach two nodes, or one twice: what changes something must stand that.
  */
+import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -29,6 +30,9 @@ export interface Forwarded<A extends Api> {
   readonly hasMoved: (answer: Body<A['response']>) => boolean
   readonly waitMs: number
 }
+
+/** What became of a request. `unknown`: it may have arrived. */
+export type Fate = 'arrived' | 'unsent' | 'unknown'
 
 /** Nobody who could do it has answered for so long; within it a new leader is found where there can be one. */
 const leaderlessMsMax = 1_900
@@ -80,6 +84,17 @@ export class Forwarder {
     return this.#call(nodeId, api, version, body, waitMs)
   }
 
+  /** Sends a request once, whose response only confirms its arrival. */
+  async tellNode<A extends Api>(nodeId: NodeId, api: A, body: Draft<A['request']>, waitMs: number): Promise<Fate> {
+    const frame = frameOf(api, newestOf(api), body)
+    try {
+      await this.#parts.calls.call(nodeId, frame, waitMs)
+      return 'arrived'
+    } catch (error) {
+      return error instanceof TidelogError && error.code === 'OVERLOADED' ? 'unsent' : 'unknown'
+    }
+  }
+
   /** This node is not, where it cannot be sure that it leads: what waits for others may wait for ever. */
   async #isThere(nodeId: NodeId, waitMs: number): Promise<boolean> {
     const { storage } = this.#parts
@@ -123,10 +138,9 @@ export class Forwarder {
     body: Draft<A['request']>,
     timeoutMs: number,
   ): Promise<Body<A['response']> | null> {
-    const whole = encodeRequest(api, version, { correlationId: 0, clientId }, body)
+    const frame = frameOf(api, version, body)
     let answer: Rope
     try {
-      const frame = sliceRope(whole, frameLengthBytes, whole.length)
       // Time may have run out on the way here.
       answer = await this.#parts.calls.call(to, frame, Math.max(timeoutMs, 0))
     } catch {
@@ -145,6 +159,11 @@ export class Forwarder {
     unsubscribe()
     timer.cancel()
   }
+}
+
+function frameOf<A extends Api>(api: A, version: number, body: Draft<A['request']>): Rope {
+  const whole = encodeRequest(api, version, { correlationId: 0, clientId }, body)
+  return sliceRope(whole, frameLengthBytes, whole.length)
 }
 
 function newestOf({ request }: Api): number {

@@ -38,6 +38,7 @@ export const peerKeys = {
   relayedAppend: 20_055,
   relayedRead: 20_056,
   clientRack: 20_057,
+  envelope: 20_058,
   replicateTopic: 20_060,
   lockQueueRecords: 20_074,
   watchQueues: 20_075,

@@ -43,9 +43,11 @@ export interface Storage {
   readonly incarnation: number
   /** Whether this node may act as a leader at this moment: nobody can have taken over from it. Always true for a node by itself. */
   readonly isLeased: boolean
+  /** For how long it has not; 0 with a lease. Left out where there are no leases. */
+  readonly leaselessMs?: number
   /** The time that the cluster goes by, and which nodes' clocks are wrong. A standalone node has none. */
   readonly clusterClock?: ClusterClock | null
-  /** The members of the cluster, alive or not, in order of id; this one is among them. */
+  /** The members of the cluster, alive or not, in order of id; this one is among them. A list is never changed afterwards. */
   nodes(): readonly ClusterNode[]
   /**
    * Brings this node's metadata to where Raft's leader was when it was asked. False after a bounded wait without a quorum.
@@ -223,6 +225,8 @@ export interface ClusterNode {
   /** Its newest process that is known: each has a higher number than those before. */
   readonly incarnation: number
   readonly rack: string | null
+  /** The highest that its program knows. */
+  readonly featureLevel?: number
   /** Left out for both. */
   readonly role?: NodeRole
   /**
@@ -496,6 +500,8 @@ export type AppendOutcome =
       readonly message: string
       /** The records that the batch was refused for, by their index in it; left out where it is the batch as a whole. */
       readonly recordErrors?: readonly RecordError[]
+      /** The batch is certainly not in the log, and the cause should pass: a broker may send it again. */
+      readonly mayResend?: boolean
     }
 
 export interface RecordError {

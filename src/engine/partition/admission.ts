@@ -2,7 +2,7 @@
  * The way of a batch into its partition. Where the topic has rules for records (`record-validation.ts`) it is looked into first;
  * batches behind it keep their order. One that cannot be taken at once (the writer is busy, there is no room in memory or journal)
  * waits in order behind the others. Its request stays in flight, so its connection is soon not read any more: that slows the producer.
- * A batch is refused only when the queue has stood still for ten seconds, or when its request's own time is over.
+ * A batch is refused only when its request's time is over; one without such a time, when the queue has stood still for ten seconds.
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
@@ -56,7 +56,7 @@ interface Waiting {
   readonly resolve: Resolve
 }
 
-/** How long batches wait while none is taken. Volumes stand still for seconds now and then. */
+/** How long batches without a time of their own wait while none is taken. Volumes stand still for seconds now and then. */
 const waitMsMax = 10_000
 /** So often it is seen who has waited long enough, and whether there is room that nobody told of. Before its request is answered a batch is refused. */
 const lookMs = 250
@@ -218,8 +218,8 @@ export class Admission {
 
   #whyNoLonger({ batch, sinceMs }: Waiting): Refused | null {
     const { clock, room } = this.#parts
-    const { untilMs = Number.POSITIVE_INFINITY, place, bytes } = batch
-    const endMs = Math.min(Math.max(sinceMs, this.#movedMs) + waitMsMax, untilMs - lookMs)
+    const { untilMs, place, bytes } = batch
+    const endMs = untilMs === undefined ? Math.max(sinceMs, this.#movedMs) + waitMsMax : untilMs - lookMs
     if (clock.monotonicMs() < endMs) return place?.refusal ?? null
     return room.hasRoom(bytes.length) ? slowReplicas : slowDisk
   }

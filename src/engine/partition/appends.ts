@@ -77,7 +77,7 @@ export class PartitionAppends {
   /** Another node leads, or has led. */
   leaderChanged(): void {
     this.#admission.leaderChanged()
-    if (!this.#state.isReady) this.#admission.refuseAll(notLeader, false)
+    if (!this.#state.isReady) this.#admission.refuseAll({ ...notLeader, mayResend: true }, false)
   }
 
   /** The topic has other settings: waiting batches are checked again. */
@@ -184,7 +184,10 @@ export class PartitionAppends {
     if (result.ok) return this.#accepted(result.base, appendTimeMs)
     if (this.#state.isClosed) return gone
     const refusal = refusalOf(result.error)
-    if (result.isDefinite && comesAgain(result.error)) return this.#admission.miss(batch, refusal)
+    if (result.isDefinite && comesAgain(result.error)) {
+      const passes = result.error === 'NOT_LEADER_OR_FOLLOWER' || result.error === 'THROTTLED'
+      return this.#admission.miss(batch, passes ? { ...refusal, mayResend: true } : refusal)
+    }
     batch.place?.refused(refusal)
     return refusal
   }

@@ -127,6 +127,8 @@ describe('a look-up by time asks the records of such a segment', () => {
   }
 
   it('once, and of a segment of today never', async () => {
+    // A compressed batch with an older time would be inspected when it is appended.
+    const now = Date.now()
     let asked = 0
     const counting: Compute = {
       ...inlineCompute,

@@ -2,10 +2,10 @@
 import type { Topic } from '../../engine/api/storage.ts'
 import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
+import { relayMetrics } from './relay-metrics.ts'
 import { replicaMetrics } from './replica-metrics.ts'
 import type { Snapshot } from './snapshot.ts'
 import { storeMetrics } from './store-metrics.ts'
-import { zoneMetrics } from './zone-metrics.ts'
 
 export const nodeMetrics: readonly Metric[] = [
   {
@@ -257,7 +257,7 @@ export const nodeMetrics: readonly Metric[] = [
 
   // Replication.
   ...replicaMetrics,
-  ...zoneMetrics,
+  ...relayMetrics,
 
   // The object store.
   ...storeMetrics,

@@ -5,6 +5,7 @@
 
 import { asError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
+import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { ConnectionQuotas } from '../../config/dynamic-configs.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -162,6 +163,11 @@ export class KafkaDoors {
 
   dropConnections(): void {
     for (const { listener } of this.#doors) listener.dropConnections()
+  }
+
+  /** As a listener's. */
+  async part(mayDropRecords: (connection: ConnectionContext) => boolean): Promise<void> {
+    await Promise.all(this.#doors.map(({ listener }) => listener.part(mayDropRecords)))
   }
 
   async close(graceMs: number): Promise<void> {

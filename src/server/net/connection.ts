@@ -274,6 +274,25 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#closeWhenAnswered()
   }
 
+  get isOpen(): boolean {
+    return this.#state === 'open'
+  }
+
+  get quietMs(): number {
+    const isBusy = this.#pending.length > 0 || this.#isSending || this.input !== 'idle'
+    return isBusy ? 0 : this.#host.clock.monotonicMs() - this.#lastActivityMs
+  }
+
+  get hasRequestInFlight(): boolean {
+    return this.#inFlight > 0 && !this.#isSending
+  }
+
+  /** Sends nothing more. Requests that the client sends until it notices are carried out without a response. */
+  endOutput(): void {
+    this.#outbox.flush()
+    this.#socket.end()
+  }
+
   destroy(): void {
     this.#socket.destroy()
   }
@@ -480,8 +499,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#heldAnswerBytes -= answer.length
     this.#lastActivityMs = this.#host.clock.monotonicMs()
     // Who asked for no answer may still have to be quiet for a while.
-    if (answer.chunks.length === 0) {
-      giveBack(answer, true)
+    if (answer.chunks.length === 0 || this.#socket.writableEnded) {
+      giveBack(answer, answer.chunks.length === 0)
       return
     }
     if (answer.inFiles === undefined && !isLong(answer)) this.#outbox.add(answer)

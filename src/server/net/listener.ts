@@ -20,6 +20,7 @@ import { Connection, type ConnectionHost, type Frame, type Framing, type Misdeed
 import { Crowd } from './connection-counts.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import { Arrivals, unbounded } from './connection-rate.ts'
+import { part } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
 import { AnswerBudget } from './response-budget.ts'
 import { Sweeper } from './sweeper.ts'
@@ -213,6 +214,14 @@ export class Listener<F extends Frame = Rope> {
   /** Logins may have ended: those connections go now, not at the next look at all of them. */
   endLogins(): void {
     this.#sweeper.soon()
+  }
+
+  /** Before `close`: parts with the clients that would lose records to it. They must not be able to connect again. */
+  async part(mayDropRecords: (connection: Connection<F>) => boolean): Promise<void> {
+    const connections = [...this.#connections.keys()].filter(mayDropRecords)
+    if (connections.length === 0) return
+    void this.#unlisten()
+    await part(connections, this.#options.clock)
   }
 
   /** Accepts nobody any more, gives what is in flight `graceMs` to be answered, and closes every connection. */

@@ -1,5 +1,5 @@
 /** Planted bugs of relays between zones. */
-const appends = 'src/broker/zones/relayed-appends.ts'
+const appends = 'src/broker/relay/relayed-appends.ts'
 const inScenario = { scenario: 'nodes-zones', seedsMax: 12 }
 
 export const zoneMutants = [
@@ -21,18 +21,18 @@ export const zoneMutants = [
     kinds: ['out of order'],
     edits: [
       {
-        file: 'src/broker/zones/zone-calls.ts',
+        file: 'src/broker/relay/calls.ts',
         find: 'Promise.all([loading, turn])',
         replace: 'Promise.all([loading])',
       },
       { file: appends, find: 'if (request.number <= arrivals.last) return', replace: 'if (false) return' },
-      { file: appends, find: 'place !== null && arrivals.lost > request.settled', replace: 'false' },
+      { file: appends, find: 'arrivals.lost > request.settled', replace: 'false' },
     ],
   },
   {
     ...inScenario,
     name: 'a relayed batch overtakes one that was lost on the way',
     kinds: ['out of order'],
-    edits: [{ file: appends, find: 'place !== null && arrivals.lost > request.settled', replace: 'false' }],
+    edits: [{ file: appends, find: 'arrivals.lost > request.settled', replace: 'false' }],
   },
 ]

@@ -1,5 +1,5 @@
 /**
- * Fetches at a relay. The relay keeps the client's session, and has a long poll under way at the writer of each relayed partition.
+ * Fetches at a relay. The relay keeps the client's session, and has a long poll under way at the leader of each relayed partition.
  *
  * A fetch returns as soon as one writer, or this node itself, has something. The other polls go on, and the connection's next fetch takes what
  * they bring. If they were cancelled instead, partitions with a short way would starve those whose records travel through the store.
@@ -13,14 +13,16 @@ import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import { type AnswerMemory, bytesOf, type Found, nothingFound, withoutRecords } from '../records/fetch-read.ts'
 import type { FetchPartition } from '../records/idle-partitions.ts'
-import { type ReadHere, ZoneView, zoneOf } from '../request/client-zone.ts'
+import { ZoneView, zoneOf } from '../request/client-zone.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { isOwnRack } from '../request/nearest-replica.ts'
+import { isLedElsewhere, sharedListenerOf } from '../request/nodes.ts'
+import type { ReadHere } from '../request/relaying.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
+import { type RelayCalls, unsent } from './calls.ts'
 import { relayedReadApi } from './messages.ts'
-import type { ZoneCalls } from './zone-calls.ts'
 
 /** A poll that nobody wants any more ends after this. */
 const pollMsMax = 5000
@@ -57,11 +59,12 @@ interface Relayed {
   readonly asked: FetchPartition
   readonly partition: PartitionStore
   readonly reading: Reading
+  readonly isAcrossZones: boolean
 }
 
 /** The relay's side. */
 export class ReadRelay {
-  readonly #calls: ZoneCalls
+  readonly #calls: RelayCalls
   readonly #clock: Clock
   readonly #readHere: ReadHere
   readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Reading>>()
@@ -71,7 +74,7 @@ export class ReadRelay {
   #timer: Timer | null = null
   #isExpiring = false
 
-  constructor(calls: ZoneCalls, clock: Clock, readHere: ReadHere) {
+  constructor(calls: RelayCalls, clock: Clock, readHere: ReadHere) {
     this.#calls = calls
     this.#clock = clock
     this.#readHere = readHere
@@ -85,20 +88,22 @@ export class ReadRelay {
   #relayedOf(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Relayed[] {
     const { rackId, replicaId, replicaState } = request
     const zone = zoneOf(context) ?? (isOwnRack(rackId, context) ? rackId : null)
-    if (zone === null || replicaId >= 0 || replicaState.replicaId >= 0) return []
-    const view = new ZoneView(context, zone)
+    const view = zone === null ? null : new ZoneView(context, zone)
+    if ((view === null && sharedListenerOf(context) === null) || replicaId >= 0 || replicaState.replicaId >= 0)
+      return []
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? isLedElsewhere(context.parts.storage, one)
     const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
     this.#readings.set(context.connection, readings)
     const seen = new Set<PartitionStore>()
     return partitions.flatMap((asked, place) => {
       const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
       const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]
-      if (partition === undefined || !view.isRelayedHere(partition) || seen.has(partition)) return []
+      if (partition === undefined || !isRelayed(partition) || seen.has(partition)) return []
       const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE') }
       readings.set(partition, reading)
       seen.add(partition)
       // A later request may change the session while this one waits.
-      return [{ place, asked: { ...asked }, partition, reading }]
+      return [{ place, asked: { ...asked }, partition, reading, isAcrossZones: view !== null }]
     })
   }
 
@@ -193,11 +198,11 @@ export class ReadRelay {
     const maxBytes = Math.max(Math.min(request.maxBytes, pollBytesMax, memoryBytes - this.#keptBytes), 1)
     const partitions = relayed.map(({ asked, partition }) => ({ ...asked, topicId: partition.topicId }))
     const body = { maxWaitMs, minBytes, maxBytes, isolationLevel, partitions }
-    const how = { timeoutMs: maxWaitMs + travelMsMax, isOrdered: false }
+    const how = { timeoutMs: maxWaitMs + travelMsMax, kind: relayed[0]?.isAcrossZones ? 'call' : 'direct' } as const
     const response = await this.#calls.call(writer, relayedReadApi, body, how)
     for (const [at, { reading }] of relayed.entries()) {
       const read = reads[at] as Read
-      const told = response?.partitions[at]
+      const told = response === unsent ? undefined : response?.partitions[at]
       if (reading.read === read && told === undefined) this.#keep(reading, read, nothingFound('NOT_LEADER_OR_FOLLOWER'))
       else if (reading.read === read && told !== undefined) {
         const { errorCode, records, aborted, ...ends } = told

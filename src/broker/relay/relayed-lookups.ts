@@ -4,11 +4,13 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
-import { type Api, apis } from '../../wire/api-keys.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { ZoneView } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import type { Answer, Handler } from '../request/handler.ts'
+import { isLedElsewhere, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 /** The four APIs differ only in the names of these fields. */
@@ -29,13 +31,6 @@ interface Lookup {
   readonly topics: readonly TopicItem[]
 }
 
-export const lookupApis: ReadonlySet<Api> = new Set([
-  apis.listOffsets,
-  apis.offsetForLeaderEpoch,
-  apis.deleteRecords,
-  apis.describeProducers,
-])
-
 const notLeader: ReadonlySet<number | undefined> = new Set([
   kafkaErrors.NOT_LEADER_OR_FOLLOWER,
   kafkaErrors.FENCED_LEADER_EPOCH,
@@ -48,12 +43,13 @@ const indexOf = ({ partitionIndex, partition }: PartitionItem) => partitionIndex
 const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
 
 export function relayedLookup(plain: Handler, forwarder: Pick<Forwarder, 'askNode'>): Handler {
-  async function relay(request: Lookup, own: Lookup, view: ZoneView, context: RequestContext): Promise<Lookup> {
+  async function relay(request: Lookup, own: Lookup, view: ZoneView | null, context: RequestContext): Promise<Lookup> {
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? isLedElsewhere(context.parts.storage, one)
     const writers = new Map<string, NodeId>()
     for (const topic of own.topics) {
       for (const item of topic.partitions ?? []) {
         const partition = context.parts.storage.topicByName(nameOf(topic))?.partitions[indexOf(item)]
-        if (partition === undefined || !notLeader.has(item.errorCode) || !view.isRelayedHere(partition)) continue
+        if (partition === undefined || !notLeader.has(item.errorCode) || !isRelayed(partition)) continue
         writers.set(keyOf(topic, partition.index), partition.leader)
       }
     }
@@ -84,7 +80,7 @@ export function relayedLookup(plain: Handler, forwarder: Pick<Forwarder, 'askNod
     handle(request, context) {
       const view = ZoneView.of(context)
       const own = plain.handle(request, context)
-      if (view === null) return own
+      if (view === null && sharedListenerOf(context) === null) return own
       const relayed = Promise.resolve(own).then(response => relay(request as Lookup, response as Lookup, view, context))
       return relayed as Promise<Answer<Api>>
     },

@@ -1,4 +1,4 @@
-/** What relays and writers send each other (docs/formats/zones.md). */
+/** What relays and the nodes that serve them send each other (docs/formats/relay.md). */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
@@ -15,12 +15,28 @@ import {
   records,
   string,
   struct,
+  tagged,
   uint32,
   uuid,
 } from '../../wire/messages/schema.ts'
 
-/** `ordered` calls begin in the order in which they were sent. `failure` stands for a response that will not come. */
-export const frameKinds = { call: 0, ordered: 1, response: 2, failure: 3 } as const
+export const frameKinds = {
+  /** To another zone. Its response may travel through the object store. */
+  call: 0,
+  /** The same, and it may travel so itself. Such calls begin in the order in which they were sent. */
+  ordered: 1,
+  response: 2,
+  /** Stands for a response that will not come. */
+  failure: 3,
+  /** A call by wire, in order. From feature level 13 on, as are the next two. */
+  direct: 4,
+  directResponse: 5,
+  /** A direct call was not carried out. */
+  refusal: 6,
+} as const
+
+export const isCall = (kind: number): boolean =>
+  kind === frameKinds.call || kind === frameKinds.ordered || kind === frameKinds.direct
 
 /**
  * Carries calls or responses to another node, and is answered at once. Long polls and appends that wait for the store would otherwise use up
@@ -53,7 +69,7 @@ export const relayedAppendApi = peerApi(
     name: 'RelayedAppendRequest',
     ...peerTable('relayedAppend'),
     body: {
-      /** One for each client connection and writer. */
+      /** The batches of one client connection that keep their order at this leader. */
       stream: int64,
       /** From 1 on, without gaps. */
       number: int64,
@@ -67,6 +83,8 @@ export const relayedAppendApi = peerApi(
       topicId: uuid,
       index: int32,
       records,
+      /** For a commit that it shares with later batches. */
+      mayWait: tagged(0, 0, bool, false),
     },
   }),
   message({
@@ -79,6 +97,8 @@ export const relayedAppendApi = peerApi(
       baseOffset: int64,
       logAppendTimeMs: int64,
       logStartOffset: int64,
+      /** The batch is certainly not in the log, and the cause should pass. */
+      mayResend: tagged(0, 0, bool, false),
     },
   }),
 )
@@ -121,6 +141,17 @@ export const relayedReadApi = peerApi(
       ),
     },
   }),
+)
+
+/** A client's request and its response, each with its header and without its length. */
+export const envelopeApi = peerApi(
+  'Envelope',
+  message({
+    name: 'EnvelopeRequest',
+    ...peerTable('envelope'),
+    body: { connection: int64, principal: string, alias: nullableString, clientHost: string, request: records },
+  }),
+  message({ name: 'EnvelopeResponse', ...peerTable('envelope'), body: { response: records } }),
 )
 
 export const clientRackApi = peerApi(

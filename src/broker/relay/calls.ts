@@ -1,31 +1,41 @@
 /**
- * Calls to nodes in other zones, and the serving of theirs. A call and its response each travel as a frame of a delivery (`outbox.ts`).
+ * A relay's calls to other nodes, and the serving of theirs. A call and its response each travel as a frame of a delivery (`outbox.ts`).
  * A call is carried out once at most; a caller that gets no response does not know whether it was.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { crc32cOfRope, emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
+import type { Fate } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { type Delivery, frameKinds } from './messages.ts'
+import { type ConnectionContext, peerConnection } from '../request/context.ts'
+import { type Delivery, frameKinds, isCall } from './messages.ts'
 import { Outbox, type OutboxParts } from './outbox.ts'
 
-export interface ZoneCallsParts extends OutboxParts {
+/** Carries out a request. What must keep its order happens before it returns. Null: it failed. */
+export type Serve = (
+  frame: Rope,
+  connection: ConnectionContext,
+) => Promise<(Rope & { readonly release?: () => void }) | null>
+
+/** The outcome of a call that was certainly not carried out. */
+export const unsent = 'unsent'
+
+export interface RelayCallsParts extends OutboxParts {
   readonly storage: Pick<Storage, 'nodes' | 'onChange'>
-  /** Random: a response to an earlier process of this node must match no call. */
-  readonly firstId: number
-  /** Carries out a request of another node. What must keep its order happens before it returns. Null: it failed. */
-  readonly serve: (frame: Rope) => Promise<(Rope & { readonly release?: () => void }) | null>
+  /** A response to an earlier process of this node must match no call. */
+  readonly nextId: () => number
+  readonly serve: Serve
 }
 
 interface Waiting {
   readonly to: NodeId
   readonly incarnation: number | undefined
-  readonly resolve: (response: Rope | null) => void
+  readonly resolve: (response: Rope | typeof unsent | null) => void
   readonly timer: Timer
 }
 
@@ -38,54 +48,75 @@ const getMsMax = 1500
 const retryMs = 50
 /** Smaller responses carry no records worth mentioning, and do not wait for an object. */
 const bulkBytesMin = 256
+/** A node that could not be reached counts as unreachable for this long after the latest attempt. */
+const failureMemoryMs = 1000
 
-export class ZoneCalls {
-  readonly #parts: ZoneCallsParts
+export class RelayCalls {
+  readonly #parts: RelayCallsParts
   readonly #outbox: Outbox
   readonly #waiting = new Map<number, Waiting>()
   /** By sender: resolves when its ordered calls so far have begun. */
   readonly #begun = new Map<NodeId, Promise<void>>()
   readonly #unsubscribe: () => void
-  #lastId: number
+  /** By node that is up: the first and the latest of the calls that could not be sent since one could. */
+  readonly #failures = new Map<NodeId, { readonly firstMs: number; lastMs: number }>()
   #servedBytes = 0
   #isClosed = false
 
-  constructor(parts: ZoneCallsParts) {
+  constructor(parts: RelayCallsParts) {
     this.#parts = parts
     this.#outbox = new Outbox(parts)
-    this.#lastId = parts.firstId
     this.#unsubscribe = parts.storage.onChange(() => this.#forgetEndedNodes())
   }
 
-  /** Null without a response. Ordered calls to one node begin there in the order in which they are made; some may be missing. */
+  /** For how long calls to some node that is up have not been sent. */
+  get unreachableMs(): number {
+    const sinceMs = this.#parts.clock.monotonicMs() - failureMemoryMs
+    let longestMs = 0
+    for (const { firstMs, lastMs } of this.#failures.values())
+      if (lastMs > sinceMs) longestMs = Math.max(longestMs, lastMs - firstMs)
+    return longestMs
+  }
+
+  /** Null without a response. Ordered calls to one node, and direct ones, begin there in the order in which they are made; some may be missing. */
   async call<A extends Api>(
     to: NodeId,
     api: A,
     body: Draft<A['request']>,
-    { timeoutMs, isOrdered }: { readonly timeoutMs: number; readonly isOrdered: boolean },
-  ): Promise<Body<A['response']> | null> {
-    if (this.#isClosed || this.#waiting.size >= waitingMax || (isOrdered && this.#outbox.isFull)) return null
-    const { clock, storage } = this.#parts
-    const id = ++this.#lastId
+    { timeoutMs, kind }: { readonly timeoutMs: number; readonly kind: 'call' | 'ordered' | 'direct' },
+  ): Promise<Body<A['response']> | typeof unsent | null> {
+    const { clock, storage, nextId } = this.#parts
     const whole = encodeRequest(api, 0, { correlationId: 0, clientId: null }, body)
-    const { promise, resolve } = Promise.withResolvers<Rope | null>()
+    const isFull = this.#waiting.size >= waitingMax || (this.#outbox.isFull && whole.length > callBytes)
+    if (this.#isClosed || isFull) return unsent
+    const id = nextId()
+    const { promise, resolve } = Promise.withResolvers<Rope | typeof unsent | null>()
     const incarnation = storage.nodes().find(({ nodeId }) => nodeId === to)?.incarnation
     this.#waiting.set(id, { to, incarnation, resolve, timer: clock.setTimer(timeoutMs, () => this.#settle(id, null)) })
-    const bytes = sliceRope(whole, frameLengthBytes, whole.length)
-    const onDone = (hasArrived: boolean) => {
-      if (!hasArrived) this.#settle(id, null)
+    const onDone = (fate: Fate) => {
+      this.#noteFate(to, fate)
+      if (fate !== 'arrived') this.#settle(id, fate === 'unsent' ? unsent : null)
     }
-    if (isOrdered) this.#outbox.sendBulk(to, { id, kind: frameKinds.ordered, bytes, onDone })
-    else this.#outbox.sendNow(to, { id, kind: frameKinds.call, bytes, onDone })
+    const frame = { id, kind: frameKinds[kind], bytes: sliceRope(whole, frameLengthBytes, whole.length), onDone }
+    if (kind === 'ordered') this.#outbox.sendBulk(to, frame)
+    else this.#outbox.sendNow(to, frame)
     const response = await promise
-    return response === null ? null : decodeResponse(api, 0, response).body
+    return response === null || response === unsent ? response : decodeResponse(api, 0, response).body
+  }
+
+  #noteFate(to: NodeId, fate: Fate): void {
+    if (fate === 'arrived') return void this.#failures.delete(to)
+    const nowMs = this.#parts.clock.monotonicMs()
+    const known = this.#failures.get(to)
+    if (known === undefined) this.#failures.set(to, { firstMs: nowMs, lastMs: nowMs })
+    else known.lastMs = nowMs
   }
 
   receive(delivery: Delivery): void {
     const from = delivery.from as NodeId
     const { frames } = delivery
     if (delivery.avoidsStore) this.#outbox.avoidStore(from)
-    const calls = frames.filter(({ kind }) => kind === frameKinds.call || kind === frameKinds.ordered)
+    const calls = frames.filter(({ kind }) => isCall(kind))
     const cost = calls.reduce((sum, { length }) => sum + length + callBytes, 0)
     const isRefused = this.#isClosed || (cost > 0 && this.#servedBytes >= servedBytesMax)
     this.#servedBytes += cost
@@ -106,6 +137,7 @@ export class ZoneCalls {
   /** Null if the store does not return the right bytes soon. */
   async #load({ object, position, crc32c, frames }: Delivery): Promise<Rope | null> {
     const { clock, objects } = this.#parts
+    if (objects === null) return null
     const length = frames.reduce((sum, frame) => sum + frame.length, 0)
     for (let tries = 1; tries <= getTriesMax && !this.#isClosed; tries++) {
       const getting = objects.get(object, position, length).catch(() => emptyRope)
@@ -122,21 +154,25 @@ export class ZoneCalls {
     for (const { id, kind, length } of frames) {
       const frame = bytes === null ? null : sliceRope(bytes, end, end + length)
       end += length
-      if (kind === frameKinds.response) this.#settle(id, frame)
-      else if (kind === frameKinds.failure) this.#settle(id, null)
-      else void this.#serve(from, id, frame).finally(() => (this.#servedBytes -= length + callBytes))
+      if (isCall(kind)) void this.#serve(from, id, kind, frame).finally(() => (this.#servedBytes -= length + callBytes))
+      else if (kind === frameKinds.refusal) this.#settle(id, unsent)
+      else this.#settle(id, kind === frameKinds.failure ? null : frame)
     }
   }
 
-  async #serve(from: NodeId, id: number, frame: Rope | null): Promise<void> {
-    const response = frame === null || this.#isClosed ? null : await this.#parts.serve(frame)
-    const kind = response === null ? frameKinds.failure : frameKinds.response
+  /** Without `frame` the call is refused. */
+  async #serve(from: NodeId, id: number, callKind: number, frame: Rope | null): Promise<void> {
+    const isDirect = callKind === frameKinds.direct
+    const isRefused = frame === null || this.#isClosed
+    const response = isRefused ? null : await this.#parts.serve(frame, peerConnection)
+    const failure = isRefused && isDirect ? frameKinds.refusal : frameKinds.failure
+    const kind = response === null ? failure : isDirect ? frameKinds.directResponse : frameKinds.response
     const reply = { id, kind, bytes: response ?? emptyRope, onDone: () => response?.release?.() }
-    if (reply.bytes.length >= bulkBytesMin) this.#outbox.sendBulk(from, reply)
+    if (!isDirect && reply.bytes.length >= bulkBytesMin) this.#outbox.sendBulk(from, reply)
     else this.#outbox.sendNow(from, reply)
   }
 
-  #settle(id: number, response: Rope | null): void {
+  #settle(id: number, response: Rope | typeof unsent | null): void {
     const waiting = this.#waiting.get(id)
     this.#waiting.delete(id)
     waiting?.timer.cancel()
@@ -145,10 +181,11 @@ export class ZoneCalls {
 
   /** A node that is down, or has restarted, will not respond. */
   #forgetEndedNodes(): void {
-    if (this.#waiting.size === 0) return
+    if (this.#waiting.size + this.#failures.size === 0) return
     const running = new Map(
       this.#parts.storage.nodes().flatMap(one => (one.isUp ? [[one.nodeId, one.incarnation]] : [])),
     )
+    for (const nodeId of this.#failures.keys()) if (!running.has(nodeId)) this.#failures.delete(nodeId)
     for (const [id, { to, incarnation }] of this.#waiting) if (running.get(to) !== incarnation) this.#settle(id, null)
   }
 }

@@ -1,22 +1,25 @@
 /**
- * Sends frames to nodes in other zones. Under load it collects them for all nodes into one object, and tells each node where its part is:
- * the store charges nothing for bytes, and the network does. Light traffic goes by wire at once, and so does everything while the store fails.
+ * Sends a relay's frames to other nodes. Under load it collects bulk frames for other zones into one object, and tells each node where its part is:
+ * the store charges nothing for bytes, and the network does. All other traffic goes by wire at once, and so does everything while the store fails.
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
+import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { concatRopes, crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { Fate, Forwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
-import { type Delivery, deliverApi, frameKinds } from './messages.ts'
+import { type Delivery, deliverApi, frameKinds, isCall } from './messages.ts'
 
 export interface OutboxParts {
   readonly nodeId: NodeId
   readonly clock: Clock
-  readonly forwarder: Pick<Forwarder, 'askNode'>
-  readonly objects: RelayStore
+  readonly forwarder: Pick<Forwarder, 'tellNode'>
+  /** Null without an object store. */
+  readonly objects: RelayStore | null
+  /** Of the traffic between zones. */
   readonly onSent: (to: NodeId, via: 'network' | 'store', bytes: number) => void
 }
 
@@ -24,8 +27,8 @@ export interface Frame {
   readonly id: number
   readonly kind: number
   readonly bytes: Rope
-  /** Called once, when the bytes are no longer needed. A frame that is not known to have arrived may have. */
-  readonly onDone: (hasArrived: boolean) => void
+  /** Called once, when the bytes are no longer needed. */
+  readonly onDone: (fate: Fate) => void
 }
 
 type Place = Pick<Delivery, 'object' | 'position' | 'crc32c'>
@@ -37,6 +40,8 @@ interface Route {
   tail: Promise<void>
   /** That node cannot read from the store until then. */
   avoidsUntilMs: number
+  /** Frames that go by wire together. Calls are apart from responses, because only responses may be sent twice. */
+  readonly due: { readonly calls: Frame[]; readonly responses: Frame[] }
 }
 
 const putMsMax = 2000
@@ -46,6 +51,8 @@ const deliveryMsMax = 10_000
 const responseTriesMax = 10
 const retryMs = 300
 const heldBytesMax = 256 << 20
+/** Frames share a delivery up to this size. */
+const deliveryBytesMax = 4 << 20
 const inline: Place = { object: '', position: 0, crc32c: 0 }
 
 export class Outbox {
@@ -69,14 +76,29 @@ export class Outbox {
     return this.#heldBytes >= heldBytesMax
   }
 
-  /** By wire, and ahead of bulk frames. */
+  /** By wire, in order, and ahead of bulk frames. The batches of one request share a delivery, and so do their responses. */
   sendNow(to: NodeId, frame: Frame): void {
-    void this.#deliver(to, [this.#held(frame)], inline)
+    const { due } = this.#routeTo(to)
+    const frames = isCall(frame.kind) ? due.calls : due.responses
+    if (frames.push(this.#held(frame)) === 1) queueMicrotask(() => this.#deliverInParts(to, frames.splice(0)))
+  }
+
+  #deliverInParts(to: NodeId, frames: readonly Frame[]): void {
+    let first = 0
+    let bytes = 0
+    for (const [at, frame] of frames.entries()) {
+      bytes += frame.bytes.length
+      if (bytes < deliveryBytesMax && at < frames.length - 1) continue
+      void this.#deliver(to, frames.slice(first, at + 1), inline)
+      first = at + 1
+      bytes = 0
+    }
   }
 
   /** Bulk frames for one node are delivered in the order of the calls. */
   sendBulk(to: NodeId, given: Frame): void {
     const { clock, objects } = this.#parts
+    if (objects === null) return void this.sendNow(to, given)
     const { objectBytesMin, partBytesMin } = objects.limits
     const frame = this.#held(given)
     const { length } = frame.bytes
@@ -93,7 +115,7 @@ export class Outbox {
     if (collected === undefined) this.#collected.set(to, [frame])
     else collected.push(frame)
     this.#collectedBytes += length
-    this.#schedule(nowMs)
+    this.#schedule(objects, nowMs)
   }
 
   /** The store has failed this node, or the given one. */
@@ -105,20 +127,20 @@ export class Outbox {
 
   close(): void {
     this.#isClosed = true
-    this.#flush()
+    if (this.#parts.objects !== null) this.#flush(this.#parts.objects)
   }
 
-  #schedule(nowMs: number): void {
-    const { objectBytesMin, objectBytesMax, intervalMs } = this.#parts.objects.limits
+  #schedule(objects: RelayStore, nowMs: number): void {
+    const { objectBytesMin, objectBytesMax, intervalMs } = objects.limits
     const dueMs = (this.#collectedBytes >= objectBytesMin ? this.#putMs : this.#collectedSinceMs) + intervalMs
     // Even when it is due, the other batches of the same request come along.
     const delayMs = this.#collectedBytes >= objectBytesMax ? 0 : Math.max(dueMs - nowMs, 0)
     this.#timer?.cancel()
-    this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#flush())
+    this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#flush(objects))
   }
 
-  #flush(): void {
-    const { clock, objects } = this.#parts
+  #flush(objects: RelayStore): void {
+    const { clock } = this.#parts
     const { objectBytesMin, partBytesMin } = objects.limits
     const parts = Array.from(this.#collected, ([to, frames]) => ({ to, frames, bytes: bytesOf(frames) }))
     this.#timer?.cancel()
@@ -128,7 +150,7 @@ export class Outbox {
     const body = concatRopes(large.map(({ bytes }) => bytes))
     const isWorthIt = !this.#isClosed && large.length > 0 && body.length >= objectBytesMin
     if (isWorthIt) this.#putMs = clock.monotonicMs()
-    const put = isWorthIt ? this.#put(body) : null
+    const put = isWorthIt ? this.#put(objects, body) : null
     let end = 0
     for (const part of parts) {
       const { to, frames, bytes } = part
@@ -144,8 +166,8 @@ export class Outbox {
   }
 
   /** The object's key; null if it was not stored in time. */
-  async #put(body: Rope): Promise<string | null> {
-    const { clock, objects } = this.#parts
+  async #put(objects: RelayStore, body: Rope): Promise<string | null> {
+    const { clock } = this.#parts
     // The put may outlast the frames.
     const release = holdMemory(body.chunks)
     const putting = objects.put(body).catch(() => '')
@@ -170,16 +192,17 @@ export class Outbox {
       frames: frames.map(({ id, kind, bytes: { length } }) => ({ id, kind, length })),
       bytes: place === inline ? bytes : null,
     }
-    const mayRepeat = frames.every(({ kind }) => kind === frameKinds.response || kind === frameKinds.failure)
-    const send = async () => (await forwarder.askNode(to, deliverApi, delivery, deliveryMsMax)) !== null
-    let hasArrived = await send()
-    for (let tries = 1; !hasArrived && mayRepeat && tries < responseTriesMax && !this.#isClosed; tries++) {
+    const mayRepeat = !frames.some(({ kind }) => isCall(kind))
+    const send = () => forwarder.tellNode(to, deliverApi, delivery, deliveryMsMax)
+    let fate = await send()
+    for (let tries = 1; fate !== 'arrived' && mayRepeat && tries < responseTriesMax && !this.#isClosed; tries++) {
       await sleep(clock, retryMs)
-      hasArrived = await send()
+      fate = await send()
     }
-    if (hasArrived) onSent(to, place === inline ? 'network' : 'store', bytes.length)
+    const zoneBytes = frames.reduce((sum, frame) => sum + (frame.kind < frameKinds.direct ? frame.bytes.length : 0), 0)
+    if (fate === 'arrived' && zoneBytes > 0) onSent(to, place === inline ? 'network' : 'store', zoneBytes)
     this.#heldBytes -= bytes.length
-    for (const { onDone } of frames) onDone(hasArrived)
+    for (const { onDone } of frames) onDone(fate)
   }
 
   #held(frame: Frame): Frame {
@@ -190,7 +213,8 @@ export class Outbox {
   #routeTo(to: NodeId): Route {
     let route = this.#routes.get(to)
     if (route === undefined) {
-      route = { recent: new RecentBytes(), tail: Promise.resolve(), avoidsUntilMs: Number.NEGATIVE_INFINITY }
+      const due = { calls: [], responses: [] }
+      route = { recent: new RecentBytes(), tail: Promise.resolve(), avoidsUntilMs: Number.NEGATIVE_INFINITY, due }
       this.#routes.set(to, route)
     }
     return route

@@ -1,0 +1,114 @@
+/** Produce on the node that a client talks to: each batch is appended here or forwarded to the leader, through its `AppendQueue`. */
+import { holdMemory } from '../../base/buffer-pool.ts'
+import type { Rope } from '../../base/rope.ts'
+import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
+import { type BatchHeader, logAppendTimeBit, readBatchHeaderOfRope, stampCreateTime } from '../../wire/record-batch.ts'
+import { appendProduced, noPartition, notLeaderYet, type ProducedBatch } from '../records/append.ts'
+import type { BatchPlace } from '../records/produce-order.ts'
+import { ZoneView } from '../request/client-zone.ts'
+import type { ConnectionContext, RequestContext } from '../request/context.ts'
+import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
+import { AppendQueue, type QueueParts, type RoundPlace } from './append-queue.ts'
+import { type RelayCalls, unsent } from './calls.ts'
+import { relayedAppendApi } from './messages.ts'
+import { outcomeOf } from './relayed-appends.ts'
+
+/** Clients refresh their metadata after these errors, and retry. */
+const noResponse: Refused = {
+  error: 'NOT_LEADER_OR_FOLLOWER',
+  message: 'The leader of the partition did not respond; the batch may have been written.',
+}
+const unreachable: Refused = {
+  error: 'NOT_LEADER_OR_FOLLOWER',
+  message: 'This broker cannot reach the leader of the partition.',
+  mayResend: true,
+}
+
+export interface ForwardingParts extends QueueParts {
+  readonly storage: Storage
+  readonly calls: () => RelayCalls
+}
+
+export class ForwardedAppends {
+  /** Batches that another node has appended for this node's clients. */
+  forwardedCount = 0
+  readonly #parts: ForwardingParts
+  readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
+
+  constructor(parts: ForwardingParts) {
+    this.#parts = parts
+  }
+
+  append(given: ProducedBatch, header: BatchHeader, place: BatchPlace | null, context: RequestContext) {
+    // With acks=0 a leader would drop a batch that it holds during a move, and report nothing.
+    const batch = given.acks === 0 ? { ...given, acks: 1 as const } : given
+    const { partition, records, untilMs } = batch
+    return this.#queueOf(context.connection, partition).add({
+      place,
+      untilMs,
+      attempt: inRound => this.#attempt(batch, inRound, context),
+      restore: () => records !== null && restore(records, header),
+    })
+  }
+
+  #queueOf(connection: ConnectionContext, partition: PartitionStore): AppendQueue {
+    const known = this.#queues.get(connection)?.get(partition)
+    if (known !== undefined) return known
+    const queue = new AppendQueue(partition, this.#parts)
+    this.#queues.set(connection, (this.#queues.get(connection) ?? new WeakMap()).set(partition, queue))
+    return queue
+  }
+
+  #attempt(batch: ProducedBatch, place: RoundPlace, context: RequestContext): Refused | Promise<AppendOutcome> {
+    const { storage } = this.#parts
+    const { partition, records } = batch
+    const { leader } = place.round
+    const view = ZoneView.of(context)
+    if (leader === storage.nodeId) {
+      if (view !== null && partition.isStored === true) partition.noteZone?.(view.zone, records?.length ?? 0)
+      return appendProduced(batch, place, context.parts)
+    }
+    if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)
+    if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
+    const isOn = context.parts.configs.settings.forwardsProduce || sharedListenerOf(context) !== null
+    if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')
+    // Without a lease this node's metadata may be old.
+    return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
+  }
+
+  async #forward(batch: ProducedBatch, place: RoundPlace, zone: string, isAcrossZones: boolean) {
+    const { partition, records, acks, produceVersion, transactionalId, untilMs } = batch
+    const { round, number, order } = place
+    const timeoutMs = Math.max(Math.ceil(untilMs - this.#parts.clock.monotonicMs()), 0)
+    const request = {
+      stream: round.id,
+      number,
+      settled: round.settled,
+      zone,
+      produceVersion,
+      transactionalId,
+      acks,
+      timeoutMs,
+      topicId: partition.topicId,
+      index: partition.index,
+      records,
+      mayWait: order.mayWait === true,
+    }
+    const kind = isAcrossZones ? 'ordered' : 'direct'
+    const response = await this.#parts.calls().call(round.leader, relayedAppendApi, request, { timeoutMs, kind })
+    if (response === null || response === unsent) return response === null ? noResponse : unreachable
+    const outcome = outcomeOf(response)
+    if (outcome.error === 'NONE') this.forwardedCount++
+    return outcome
+  }
+}
+
+/** `sent`: the header as the client sent it. */
+function restore(records: Rope, sent: BatchHeader): void {
+  // A refused batch may still be under validation in a worker thread, so its memory must not serve another request.
+  holdMemory(records.chunks)
+  // A former leader may have stamped it, and a leader refuses a batch that comes with LogAppendTime.
+  const header = readBatchHeaderOfRope(records) as BatchHeader
+  if ((header.attributes & ~sent.attributes & logAppendTimeBit) !== 0)
+    stampCreateTime(records, header, sent.maxTimestamp)
+}

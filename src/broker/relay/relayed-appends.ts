@@ -1,0 +1,105 @@
+/**
+ * The leader's side of forwarded batches. A relay numbers the batches of a stream. After a gap or a retriable refusal the leader refuses those
+ * that the relay sent before it knew of that, so that the earlier batch can be sent again without being overtaken.
+ */
+import type { Offset } from '../../base/ids.ts'
+import { NewestMap } from '../../base/newest-map.ts'
+import { within } from '../../engine/api/deadline.ts'
+import type { Acks, AppendOutcome, Refused } from '../../engine/api/storage.ts'
+import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { appendProduced, behindRefused, notLeaderYet, type OrderedPlace, timedOutAppend } from '../records/append.ts'
+import { retriable } from '../records/produce-order.ts'
+import type { RequestContext } from '../request/context.ts'
+import { type Handler, handler } from '../request/handler.ts'
+import { relayedAppendApi } from './messages.ts'
+
+type Request = Body<typeof relayedAppendApi.request>
+type Response = Body<typeof relayedAppendApi.response>
+
+/** What the leader knows of a stream. */
+interface Arrivals {
+  /** Negative, and so unlike those of this node's own connections. */
+  readonly id: number
+  last: number
+  /** The highest number that was skipped. */
+  lost: number
+  /** By partition: the number of the first refused batch that the relay did not know of yet. Null before any refusal. */
+  refused: Map<string, number> | null
+}
+
+/** A stream that is forgotten continues without an error, unless it has batches under way. */
+const streamsMax = 100_000
+
+export function relayedAppendHandler(): Handler {
+  const streams = new NewestMap<number, Arrivals>(streamsMax)
+  let lastId = 0
+  return handler({
+    api: relayedAppendApi,
+    async handle(request, context) {
+      const arrivals = streams.get(request.stream) ?? { id: --lastId, last: 0, lost: 0, refused: null }
+      streams.set(request.stream, arrivals)
+      if (request.number <= arrivals.last) return responseOf(behindRefused)
+      if (request.number > arrivals.last + 1) arrivals.lost = request.number - 1
+      arrivals.last = request.number
+      const place = placeOf(arrivals, request)
+      const isBehindLost = arrivals.lost > request.settled
+      const appending = place.refusal ?? (isBehindLost ? behindRefused : appendHere(request, place, context))
+      const outcome =
+        appending instanceof Promise
+          ? ((await within(context.parts.clock, request.timeoutMs, appending)) ?? timedOutAppend)
+          : appending
+      if (outcome.error !== 'NONE') place.refused(outcome)
+      return responseOf(outcome)
+    },
+    failed: (_request, error) => responseOf({ error: error as Refused['error'], message: 'The append failed.' }),
+  })
+}
+
+function placeOf(arrivals: Arrivals, { number, settled, topicId, index, mayWait }: Request): OrderedPlace {
+  const standing = () => {
+    const first = arrivals.refused?.get(`${topicId}-${index}`) ?? 0
+    return first > settled && first < number ? behindRefused : null
+  }
+  return {
+    order: { id: arrivals.id, mayWait, arrive: standing },
+    get refusal() {
+      return standing()
+    },
+    refused({ error }) {
+      if (!retriable.has(error) || standing() !== null) return
+      arrivals.refused ??= new Map()
+      arrivals.refused.set(`${topicId}-${index}`, number)
+    },
+  }
+}
+
+/** A node never forwards a forwarded batch. The relay sends it again when the two agree on the leader. */
+function appendHere(
+  { topicId, index, records, acks, timeoutMs, produceVersion, transactionalId, zone }: Request,
+  place: OrderedPlace,
+  { parts }: RequestContext,
+): Refused | Promise<AppendOutcome> {
+  const { storage, clock } = parts
+  const topic = storage.topicById(topicId)
+  const partition = topic?.partitions[index]
+  if (topic === undefined || partition?.leader !== storage.nodeId) return notLeaderYet
+  if (partition.isStored === true) partition.noteZone?.(zone, records?.length ?? 0)
+  const untilMs = clock.monotonicMs() + timeoutMs
+  const batch = { topic, partition, records, acks: acks as Acks, produceVersion, transactionalId, untilMs }
+  return appendProduced(batch, place, parts)
+}
+
+function responseOf(outcome: AppendOutcome): Response {
+  const { error, ...rest } = outcome
+  const offsets = { baseOffset: -1, logAppendTimeMs: -1, logStartOffset: -1 }
+  const recordErrors = (outcome.error === 'NONE' ? undefined : outcome.recordErrors) ?? []
+  return { errorCode: kafkaErrors[error], message: '', mayResend: false, ...offsets, ...rest, recordErrors }
+}
+
+export function outcomeOf({ errorCode, message, recordErrors, mayResend, ...offsets }: Response): AppendOutcome {
+  const error = kafkaErrorName(errorCode)
+  if (error !== 'NONE') return { error, message, recordErrors, mayResend }
+  const { baseOffset, logAppendTimeMs, logStartOffset } = offsets
+  return { error, baseOffset: baseOffset as Offset, logAppendTimeMs, logStartOffset: logStartOffset as Offset }
+}

@@ -1,0 +1,144 @@
+/** Where each API is served for the clients of a shared listener, who send every request to the one broker that they see. */
+import type { NodeId } from '../../base/ids.ts'
+import { transactionTopicName } from '../../cluster/commands.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import type { BrokerParts, RequestContext } from '../request/context.ts'
+
+/**
+ * `here`: by the node that received it. `leaders`: its handler relays partition by partition. `nowhere`: the sessions and locks of a share
+ * consumer belong to its connection at each leader.
+ */
+export type Route = 'here' | 'leaders' | 'nowhere' | Enveloped
+
+/** The request, or parts of it, go to other nodes in envelopes. */
+export interface Enveloped<A extends Api = Api> {
+  /** -1 for a node that does not exist at the moment. */
+  partsOf(request: Body<A['request']>, context: RequestContext): readonly (readonly [NodeId, Body<A['request']>])[]
+  /** The field of the response in which the items of all parts are put together. */
+  readonly list?: string
+  /** For a part whose node does not respond; NOT_COORDINATOR if left out. */
+  readonly unreachable?: KafkaErrorName
+  /** Adapts a node's response, which is null if there is none. */
+  shown?(response: Draft<A['response']> | null, nodeId: NodeId): Draft<A['response']>
+}
+
+type Request<A extends Api> = Body<A['request']>
+type Coordinator = (key: string, parts: BrokerParts) => NodeId
+
+/** Without a coordinator this node responds: it says so, or creates the coordinators' topic. */
+const orHere = (nodeId: NodeId, { storage }: BrokerParts) => (nodeId < 0 ? storage.nodeId : nodeId)
+const ofGroup: Coordinator = (groupId, parts) => orHere(parts.groups.coordinatorOf(groupId), parts)
+const ofTransaction: Coordinator = (id, parts) => orHere(parts.transactions.coordinatorOf(id), parts)
+
+const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown as Enveloped] as const
+
+const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerParts) => NodeId) =>
+  route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
+
+/** Each coordinator gets its own items of the list `field`. An item is a key, or has a group id. */
+function split<A extends Api>(
+  api: A,
+  field: keyof Request<A> & string,
+  list: keyof Body<A['response']> & string,
+  coordinator: Coordinator,
+) {
+  return route(api, {
+    list,
+    partsOf(request, { parts }) {
+      const asked = request as { readonly groupId?: string } & Record<string, (string | { groupId: string })[]>
+      const byNode = Map.groupBy(asked[field] ?? [], one =>
+        coordinator(typeof one === 'string' ? one : one.groupId, parts),
+      )
+      // OffsetFetch before version 8 has one group and no list.
+      if (byNode.size === 0) return [[coordinator(asked.groupId ?? '', parts), request]]
+      return Array.from(byNode, ([nodeId, items]) => [nodeId, { ...asked, [field]: items } as Request<A>])
+    },
+  })
+}
+
+/** To every leader of the coordinators' topic. A list that lacks one of them is an error, not a shorter list. */
+function toAllCoordinators<A extends Api>(api: A, list: keyof Body<A['response']> & string, topic: string) {
+  return route(api, {
+    list,
+    unreachable: 'COORDINATOR_NOT_AVAILABLE',
+    partsOf(request, { parts: { storage } }) {
+      const leaders = storage.topicByName(topic)?.partitions.map(({ leader }) => leader) ?? []
+      return Array.from(new Set([storage.nodeId, ...leaders]), nodeId => [nodeId, request])
+    },
+  })
+}
+
+const here = [
+  ...[apis.apiVersions, apis.metadata, apis.describeCluster, apis.describeTopicPartitions, apis.findCoordinator],
+  ...[apis.saslHandshake, apis.saslAuthenticate, apis.describeQuorum, apis.updateFeatures, apis.unregisterBroker],
+  ...[apis.createTopics, apis.deleteTopics, apis.createPartitions, apis.electLeaders],
+  ...[apis.alterPartitionReassignments, apis.listPartitionReassignments],
+  ...[apis.describeConfigs, apis.alterConfigs, apis.incrementalAlterConfigs, apis.listConfigResources],
+  ...[apis.describeAcls, apis.createAcls, apis.deleteAcls, apis.describeClientQuotas, apis.alterClientQuotas],
+  ...[apis.describeUserScramCredentials, apis.alterUserScramCredentials],
+  ...[apis.createDelegationToken, apis.renewDelegationToken, apis.expireDelegationToken, apis.describeDelegationToken],
+]
+
+/** The small requests to a partition's leader (`relayed-lookups.ts`). */
+export const lookupApis: readonly Api[] = [
+  apis.listOffsets,
+  apis.offsetForLeaderEpoch,
+  apis.deleteRecords,
+  apis.describeProducers,
+]
+
+const ofOneGroup = [
+  ...[apis.joinGroup, apis.syncGroup, apis.heartbeat, apis.leaveGroup, apis.offsetCommit, apis.offsetDelete],
+  ...[apis.consumerGroupHeartbeat, apis.streamsGroupHeartbeat, apis.txnOffsetCommit],
+  ...[apis.alterShareGroupOffsets, apis.deleteShareGroupOffsets],
+]
+
+export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
+  ...here.map(api => [api, 'here'] as const),
+  ...[apis.produce, apis.fetch, ...lookupApis].map(api => [api, 'leaders'] as const),
+  ...[apis.shareGroupHeartbeat, apis.shareFetch, apis.shareAcknowledge].map(api => [api, 'nowhere'] as const),
+
+  ...ofOneGroup.map(api => whole(api, ({ groupId }, parts) => ofGroup(groupId, parts))),
+  split(apis.offsetFetch, 'groups', 'groups', ofGroup),
+  split(apis.describeGroups, 'groups', 'groups', ofGroup),
+  split(apis.deleteGroups, 'groupsNames', 'results', ofGroup),
+  split(apis.consumerGroupDescribe, 'groupIds', 'groups', ofGroup),
+  split(apis.streamsGroupDescribe, 'groupIds', 'groups', ofGroup),
+  split(apis.shareGroupDescribe, 'groupIds', 'groups', ofGroup),
+  split(apis.describeShareGroupOffsets, 'groups', 'groups', ofGroup),
+  toAllCoordinators(apis.listGroups, 'groups', offsetsTopicName),
+
+  whole(apis.initProducerId, ({ transactionalId: id }, parts) =>
+    id === null ? parts.storage.nodeId : ofTransaction(id, parts),
+  ),
+  // Only brokers name several transactions, and they do not use a client's listener.
+  whole(apis.addPartitionsToTxn, ({ transactions: [first], v3AndBelowTransactionalId: id }, parts) =>
+    ofTransaction(first?.transactionalId ?? id, parts),
+  ),
+  whole(apis.addOffsetsToTxn, ({ transactionalId }, parts) => ofTransaction(transactionalId, parts)),
+  whole(apis.endTxn, ({ transactionalId }, parts) => ofTransaction(transactionalId, parts)),
+  split(apis.describeTransactions, 'transactionalIds', 'transactionStates', ofTransaction),
+  toAllCoordinators(apis.listTransactions, 'transactionStates', transactionTopicName),
+  // `kafka-transactions abort` names one partition.
+  route(apis.writeTxnMarkers, {
+    unreachable: 'NOT_LEADER_OR_FOLLOWER',
+    partsOf(request, { parts }) {
+      const topic = request.markers[0]?.topics[0]
+      const partition = parts.storage.topicByName(topic?.name ?? '')?.partitions[topic?.partitionIndexes[0] ?? 0]
+      return [[orHere(partition?.leader ?? (-1 as NodeId), parts), request]]
+    },
+  }),
+
+  // Clients key directories by path, and nodes often have the same one. A missing node shows as an offline directory.
+  route(apis.describeLogDirs, {
+    list: 'results',
+    partsOf: (request, { parts }) => parts.storage.nodes().map(({ nodeId }) => [nodeId, request]),
+    shown(response, nodeId) {
+      const results = response?.results ?? [{ errorCode: kafkaErrors.KAFKA_STORAGE_ERROR, logDir: '', topics: [] }]
+      return { ...response, results: results.map(one => ({ ...one, logDir: `${nodeId}:${one.logDir}` })) }
+    },
+  }),
+])

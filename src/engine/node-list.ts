@@ -1,0 +1,25 @@
+/** The nodes as handlers see them. The list stays the same object until a node changes, so that callers can cache what they derive from it. */
+import type { NodeId } from '../base/ids.ts'
+import type { Node } from '../cluster/metadata.ts'
+import type { ClusterNode } from './api/storage.ts'
+
+export class NodeList {
+  /** The metadata replaces a record when its node changes. */
+  #records: ReadonlyMap<NodeId, Node> = new Map()
+  #list: readonly ClusterNode[] = []
+
+  of(records: ReadonlyMap<NodeId, Node>): readonly ClusterNode[] {
+    if (
+      records.size === this.#list.length &&
+      this.#list.every(({ nodeId }) => records.get(nodeId) === this.#records.get(nodeId))
+    )
+      return this.#list
+    this.#records = new Map(records)
+    this.#list = [...records]
+      .sort(([a], [b]) => a - b)
+      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses, featureLevel }]) => {
+        return { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, role, addresses, featureLevel }
+      })
+    return this.#list
+  }
+}
