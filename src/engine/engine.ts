@@ -93,7 +93,10 @@ export class Engine implements Storage, AsyncDisposable {
   readonly recovery: Recovery
   /** Null for a standalone node. */
   readonly clusterClock: ClusterClock | null
-  readonly #news = new ClusterNews(event => this.#hooks.onEvent?.(event))
+  readonly #news = new ClusterNews(event => {
+    this.#hooks.onEvent?.(event)
+    if (event.event === 'node') this.health.nodesChanged()
+  })
   readonly #services: Services
   /** The node goes on as another boot than the one that it introduced itself as. */
   onRenamed: () => void = () => {}

@@ -20,6 +20,7 @@ const problemCodes = {
   STORE_UNAVAILABLE: 'failing',
   METADATA_BEHIND: 'degraded',
   STORE_STOPPED: 'degraded',
+  ADDRESS_CONFLICT: 'degraded',
   NODE_DOWN: 'degraded',
   NODE_UNREACHABLE: 'degraded',
   REPLICA_CORRUPT: 'degraded',
@@ -48,6 +49,7 @@ export interface ClusterNote {
     | 'UNEVEN_ASSIGNMENTS'
     | 'STORE_FAILING'
     | 'METADATA_LARGE'
+    | 'ONE_ADDRESS'
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
   readonly message: string

@@ -3,7 +3,7 @@
  * finds who asked for it, or by which rule it went, and how much it was.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { ClusterNote } from './cluster-findings.ts'
+import type { ClusterNote, ClusterProblem } from './cluster-findings.ts'
 
 /** Who asked. */
 export interface Asker {
@@ -46,6 +46,8 @@ export type ClusterEvent =
   /** One sentence for each clock that is wrong; none when they agree again. */
   | { readonly event: 'clocks'; readonly problems: readonly string[] }
   | ({ readonly event: 'note' } & ClusterNote)
+  /** A mistake in the settings of several nodes, which no start can refuse. */
+  | ({ readonly event: 'problem' } & ClusterProblem)
   /** No replica of them is left. An end of null: with the open segment. */
   | ({ readonly event: 'records lost' } & Offsets)
 

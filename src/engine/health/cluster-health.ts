@@ -25,6 +25,7 @@ import { Departures } from './departures.ts'
 import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
+import { sharingFindings } from './shared-listeners.ts'
 import { storeUnavailable, takeoverFindings } from './stored-topics.ts'
 
 export interface ClusterHealthParts {
@@ -49,6 +50,7 @@ export class ClusterHealth implements Health {
   /** What holds and has been logged. */
   #logged: ReadonlySet<string> = new Set()
   readonly #logs: Debounce
+  #wasSharing = false
   #unsubscribe: (() => void) | null = null
 
   constructor(parts: ClusterHealthParts) {
@@ -66,6 +68,12 @@ export class ClusterHealth implements Health {
   stop(): void {
     this.#unsubscribe?.()
     this.#logs.stop()
+  }
+
+  /** A node has registered or is down, which may change who shares an address. */
+  nodesChanged(): void {
+    const isSharing = sharingFindings(this.#parts.node().metadata.nodes).notes.length > 0
+    if (isSharing || this.#wasSharing) this.#logSoon()
   }
 
   expectReplicas(topicName: string, replicas: number): void {
@@ -87,6 +95,7 @@ export class ClusterHealth implements Health {
     const failing =
       warning === null ? [] : [{ code: 'STORE_FAILING', message: `node ${node.peer.nodeId}: ${warning}` } as const]
     const { problems: ofTakeovers, waitingForVolume } = takeoverFindings(node.metadata)
+    const sharing = sharingFindings(node.metadata.nodes)
     return {
       waitingForVolume,
       problems: [
@@ -94,8 +103,9 @@ export class ClusterHealth implements Health {
         ...ofStore,
         ...(this.waitsForStore ? [storeUnavailable(node.peer.nodeId)] : []),
         ...ofTakeovers,
+        ...sharing.problems,
       ],
-      notes: [...notes, ...failing, ...sizeNotes(node.metadata)],
+      notes: [...notes, ...failing, ...sizeNotes(node.metadata), ...sharing.notes],
     }
   }
 
@@ -168,9 +178,14 @@ export class ClusterHealth implements Health {
       this.#logSoon()
       return
     }
-    const lasting = notes.filter(({ code }) => code === 'ONE_REPLICA' || code === 'MIN_INSYNC_ONE')
+    const lasting = notes.filter(
+      ({ code }) => code === 'ONE_REPLICA' || code === 'MIN_INSYNC_ONE' || code === 'ONE_ADDRESS',
+    )
+    this.#wasSharing = notes.some(({ code }) => code === 'ONE_ADDRESS')
+    const conflicts = problems.filter(({ code }) => code === 'ADDRESS_CONFLICT')
     const events: BrokerEvent[] = [
       ...lasting.map(note => ({ event: 'note', ...note }) as const),
+      ...conflicts.map(problem => ({ event: 'problem', ...problem }) as const),
       ...lost.map(({ base: start, ...range }) => ({ event: 'records lost', start, ...range }) as const),
     ]
     const now = new Map(events.map(event => [JSON.stringify(event), event]))

@@ -74,6 +74,7 @@ function lineOf(event: BrokerEvent): Line {
   if (event.event === 'transaction') return transactionLine(event.transactionalId, event.news)
   if (event.event === 'controller' || event.event === 'node' || event.event === 'clocks') return clusterLine(event)
   if (event.event === 'note' || event.event === 'records lost' || event.event === 'share') return clusterLine(event)
+  if (event.event === 'problem') return clusterLine(event)
   const { event: message, ...fields } = event
   if (!('by' in fields))
     return { level: levels[message] ?? 'info', component: 'topics', message: messages[message] ?? message, fields }
@@ -110,6 +111,7 @@ function clusterLine(event: ClusterEvent): Line {
       : line('warn', problems.join('. '))
   }
   if (event.event === 'note') return line('info', event.message, { code: event.code })
+  if (event.event === 'problem') return line('error', event.message, { code: event.code })
   if (event.event === 'records lost') {
     const { event: _, ...range } = event
     return line('warn', 'no replica of these records is left; see tidelog cluster give-up', range)

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { NodeId } from '../../base/ids.ts'
+import { newestFeatureLevel } from '../../cluster/commands.ts'
+import type { Node } from '../../cluster/metadata.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import { sharingFindings } from './shared-listeners.ts'
+
+type Given = readonly [nodeId: number, host: string, more?: Partial<Node>]
+
+function findingsOf(...nodes: readonly Given[]) {
+  const usual = { isUp: true, state: 'active', featureLevel: newestFeatureLevel } as const
+  const registered = nodes.map(
+    ([nodeId, host, more]) =>
+      [nodeId as NodeId, { ...usual, addresses: [{ name: 'kafka', host, port: 9092 }], ...more }] as const,
+  )
+  const { problems, notes } = sharingFindings(new Map(registered))
+  return {
+    problems: problems.map(({ message }) => message).join('\n'),
+    notes: notes.map(({ message }) => message).join('\n'),
+  }
+}
+
+describe('health of a shared listener', () => {
+  it('says nothing of brokers with addresses of their own, whatever their ids and releases', () => {
+    assert.deepEqual(findingsOf([1, 'a', { featureLevel: 12 }], [sharedBrokerId, 'b']), { problems: '', notes: '' })
+  })
+
+  it('is a note where all brokers advertise one address', () => {
+    const { problems, notes } = findingsOf([1, 'lb'], [2, 'lb'], [3, 'lb', { isUp: false }])
+    assert.equal(problems, '')
+    assert.match(notes, /^the Kafka listener is shared at lb:9092: .* share consumers are not served/)
+  })
+
+  it('names the brokers on both sides where only some do', () => {
+    const { problems } = findingsOf([3, 'lb'], [2, 'b'], [1, 'lb'])
+    assert.match(
+      problems,
+      /^nodes 1 and 3 advertise the Kafka listener at lb:9092, and node 2 at another address: give all/,
+    )
+  })
+
+  it('names a node that has the id of the one broker', () => {
+    assert.match(findingsOf([1, 'lb'], [sharedBrokerId, 'lb']).problems, /node 1000000000 has the id .* cluster drain/)
+  })
+
+  it('names brokers of an earlier release that may return, and no storage nodes', () => {
+    const old = { featureLevel: 12 }
+    const { problems } = findingsOf(
+      [1, 'lb', old],
+      [2, 'lb', { ...old, isUp: false }],
+      [3, 'lb', { ...old, isUp: false, state: 'lost' }],
+      [4, 'd', { ...old, role: 'storage' }],
+      [5, 'lb'],
+    )
+    assert.match(problems, /: upgrade nodes 1 and 2, or give each/)
+  })
+})
