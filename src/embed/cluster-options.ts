@@ -8,7 +8,14 @@ import { parseBrokerConfigs } from '../config/configs.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { nodeSettings } from '../node/settings.ts'
 import type { DoorPort, Settings } from '../server/settings/settings.ts'
-import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
+import {
+  type BrokerStartOptions,
+  type CheckedOptions,
+  checkNames,
+  checkOptions,
+  doorOption,
+  wholeOption,
+} from './options.ts'
 
 /** What `startCluster` takes; everything may be left out. */
 export interface ClusterStartOptions
@@ -33,6 +40,8 @@ export interface ClusterStartOptions
   readonly text?: boolean
   /** Opens the port of the console, health, metrics and the JSON API of each broker. */
   readonly http?: boolean
+  /** Puts the brokers behind one address, as a load balancer does: on a free port, or on this one. Clients then see one broker. */
+  readonly oneAddress?: boolean | number
 }
 
 const brokersDefault = 3
@@ -54,17 +63,19 @@ const optionNames: ReadonlySet<string> = new Set([
   'text',
   'http',
   'console',
+  'oneAddress',
 ] satisfies (keyof ClusterStartOptions)[])
 
 export interface CheckedClusterOptions extends CheckedOptions {
   readonly nodeIds: readonly NodeId[]
   readonly racks: readonly string[]
+  readonly oneAddress: DoorPort | null
 }
 
 /** Throws `CONFIG` with what is wrong. */
 export function checkClusterOptions(options: ClusterStartOptions): CheckedClusterOptions {
   checkNames(options, optionNames, 'startCluster')
-  const { brokers = brokersDefault, racks = [], ...each } = options
+  const { brokers = brokersDefault, racks = [], oneAddress, ...each } = options
   if (
     !Array.isArray(racks) ||
     !racks.every(rack => typeof rack === 'string' && rack !== '' && parseBrokerConfigs([['broker.rack', rack]]).ok)
@@ -74,6 +85,7 @@ export function checkClusterOptions(options: ClusterStartOptions): CheckedCluste
   return {
     ...checkOptions(each),
     racks: [...racks],
+    oneAddress: doorOption('oneAddress', oneAddress),
     nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId),
   }
 }

@@ -21,6 +21,8 @@ import { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { setImmediate } from '../platform/real-time.ts'
+import { addressText } from '../platform/sockets/address.ts'
+import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
 import { anyNode } from '../wire/peer-join.ts'
 import { Awake } from './awake.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
@@ -61,7 +63,19 @@ const pollMs = 2
  */
 export async function startCluster(options: ClusterStartOptions = {}): Promise<TestCluster> {
   const checked = checkClusterOptions(options)
-  return withWorkingSockets(async () => TestCluster.start(await withStore(checked), { ...options }))
+  return withWorkingSockets(async () => {
+    const { oneAddress, settings } = checked
+    const { host } = settings
+    const balancer = oneAddress && (await TcpBalancer.open({ host, port: oneAddress.port, portOption: 'port' }))
+    const advertise = balancer && { host, port: balancer.port }
+    try {
+      const stored = await withStore({ ...checked, settings: { ...settings, advertise } })
+      return await TestCluster.start(stored, { ...options }, balancer)
+    } catch (error) {
+      await balancer?.[Symbol.asyncDispose]()
+      throw error
+    }
+  })
 }
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
@@ -77,6 +91,7 @@ export class TestCluster implements AsyncDisposable {
   /** As the brokers last knew them. */
   #voters: readonly number[]
   readonly #links: Links
+  readonly #balancer: TcpBalancer | null
   readonly #awake = new Awake()
   #closing: Promise<void> | null = null
 
@@ -85,6 +100,7 @@ export class TestCluster implements AsyncDisposable {
     links: Links,
     { options, removeStore }: WithStore<CheckedClusterOptions>,
     given: ClusterStartOptions,
+    balancer: TcpBalancer | null,
   ) {
     this.#members = members
     this.#links = links
@@ -92,10 +108,16 @@ export class TestCluster implements AsyncDisposable {
     this.#given = given
     this.#removeStore = removeStore
     this.#voters = options.nodeIds
+    this.#balancer = balancer
+    if (balancer !== null) balancer.targets = () => this.#balanced.map(({ kafka }) => kafka)
   }
 
   /** @internal */
-  static async start(checked: WithStore<CheckedClusterOptions>, given: ClusterStartOptions): Promise<TestCluster> {
+  static async start(
+    checked: WithStore<CheckedClusterOptions>,
+    given: ClusterStartOptions,
+    balancer: TcpBalancer | null,
+  ): Promise<TestCluster> {
     const { options } = checked
     const { onFatal } = given
     const { nodeIds, memoryBytesMax } = options
@@ -110,7 +132,7 @@ export class TestCluster implements AsyncDisposable {
         await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
       members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal }))
     }
-    const cluster = new TestCluster(members, links, checked, given)
+    const cluster = new TestCluster(members, links, checked, given, balancer)
     try {
       await cluster.#awake.during(async () => {
         await Promise.all([...members.values()].map(member => member.start()))
@@ -133,6 +155,12 @@ export class TestCluster implements AsyncDisposable {
   /** The same as one text, with commas between them. */
   get bootstrap(): string {
     return this.brokers.join(',')
+  }
+
+  /** With the option `oneAddress`, the `host:port` that all brokers advertise; else null. */
+  get oneAddress(): string | null {
+    const { advertise } = this.#options.settings
+    return advertise && addressText(advertise)
   }
 
   /** As a broker's: good for all of them, over all their lives. */
@@ -327,9 +355,10 @@ export class TestCluster implements AsyncDisposable {
   /** Ends all brokers at once; everything that they had is gone, and nothing is left open. Stop your clients before. */
   close(): Promise<void> {
     return withWorkingSockets(() => {
-      this.#closing ??= this.#awake.during(() =>
-        all([...this.#members.values()].map(member => member.kill())).finally(this.#removeStore),
-      )
+      this.#closing ??= this.#awake.during(async () => {
+        const killed = [...this.#members.values()].map(member => member.kill())
+        await Promise.all([...killed, this.#balancer?.[Symbol.asyncDispose]()]).finally(this.#removeStore)
+      })
       return this.#closing
     })
   }
@@ -379,6 +408,13 @@ export class TestCluster implements AsyncDisposable {
 
   get #serving(): readonly EmbeddedBroker[] {
     return this.#together.flatMap(({ broker }) => broker ?? [])
+  }
+
+  /** As a load balancer with a readiness check chooses. Without a majority, clients get the errors of any broker that runs. */
+  get #balanced(): readonly ClusterMember[] {
+    const takesClients = ({ broker }: ClusterMember) => broker !== null
+    const ready = this.#together.filter(takesClients)
+    return ready.length > 0 ? ready : [...this.#members.values()].filter(takesClients)
   }
 
   /** Each knows all others, and any of them may fail. */

@@ -6,6 +6,7 @@ import { type Discard, identityOf } from '../engine/stateless/entry.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Links } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
+import { type Address, addressText } from '../platform/sockets/address.ts'
 import type { EnterCluster } from '../server/cluster.ts'
 import { EmbeddedBroker } from './broker.ts'
 import {
@@ -65,7 +66,12 @@ export class ClusterMember {
 
   /** For clients, whether it runs or not. */
   get address(): string {
-    return `${this.#parts.options.settings.host}:${this.#ports?.kafka ?? 0}`
+    return addressText(this.kafka)
+  }
+
+  /** The same in parts. */
+  get kafka(): Address {
+    return { host: this.#parts.options.settings.host, port: this.#ports?.kafka ?? 0 }
   }
 
   /** Why it does not serve. */

@@ -213,7 +213,7 @@ function directoryOf(storage: NonNullable<BrokerStartOptions['storage']>): strin
   throw wrongOption(`storage must be 'memory' or { dir: 'a folder' }, not ${shown(storage)}.`)
 }
 
-function doorOption(name: string, door: boolean | number | undefined): DoorPort | null {
+export function doorOption(name: string, door: boolean | number | undefined): DoorPort | null {
   if (door === undefined || door === false) return null
   return { port: portOption(name, door === true ? 0 : door), isGiven: true }
 }

@@ -60,6 +60,11 @@ export class Cluster implements AsyncDisposable {
     return join(this.#dir.path, 'data')
   }
 
+  /** With `--one-address`. */
+  get oneAddress(): string {
+    return /one-address=(\S+)/.exec(this.#command.stdout)?.[1] ?? ''
+  }
+
   node(id: number): ClusterNode {
     const node = this.nodes.get(id)
     if (node === undefined) throw new Error(`there is no node ${id}`)

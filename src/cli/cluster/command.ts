@@ -72,6 +72,11 @@ export function define(program: Command): void {
       'the first node’s inter-node port (default: the Kafka port + 300)',
       wholeNumber(1, 65_535),
     )
+    .option(
+      '--one-address [PORT]',
+      'put the nodes behind one address, where clients see one broker (default port: the Kafka port + 400)',
+      wholeNumber(0, 65_535),
+    )
     .option('--rack <NAME,…>', 'racks, given to the nodes in turn: a,b,c', collect(parseRacks))
     .option('--set <NAME=VALUE>', 'a broker config for all nodes; may be repeated', collect(parsePair))
     .addOption(new Option('--log-level <LEVEL>', 'log level of the nodes').choices(logLevels).default('warn'))

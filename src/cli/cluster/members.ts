@@ -20,6 +20,8 @@ export interface MembersOptions {
   readonly flags: readonly string[]
   /** Given in turn to the nodes that have none of their own. */
   readonly racks: readonly string[]
+  /** `HOST:PORT` that all brokers advertise; null for each its own. */
+  readonly oneAddress: string | null
 }
 
 export const joinMsMax = 60_000
@@ -35,6 +37,7 @@ export class Members {
   readonly #lastWords = new Map<number, string>()
   /** Added nodes that were never ready. Each is told null when it is, or why it failed. */
   readonly #joining = new Map<number, (failure: string | null) => void>()
+  readonly #ready = new Set<number>()
   /** Ids are chosen one at a time. */
   #turn: Promise<unknown> = Promise.resolve()
 
@@ -47,12 +50,20 @@ export class Members {
     return membersOf(this.#roster).map(nodeId => this.#placeOf(nodeId))
   }
 
+  /** Those that get the clients of the one address. While none is ready, a node may still serve `cluster recover`. */
+  get balanced(): readonly LocalNode[] {
+    const brokers = this.nodes.filter(node => this.#isBroker(node))
+    const ready = brokers.filter(({ nodeId }) => this.#ready.has(nodeId))
+    return ready.length > 0 ? ready : brokers
+  }
+
   commandOf(node: LocalNode): ProcessCommand {
-    const { layout, program, flags, racks } = this.#options
+    const { layout, program, flags, racks, oneAddress } = this.#options
     const added = this.#roster.added.find(({ nodeId }) => nodeId === node.nodeId)
     const rack = added?.rack ?? racks[(node.nodeId - 1) % racks.length]
     const more = [
       ...flags,
+      ...(oneAddress !== null && this.#isBroker(node) ? [`--advertise=${oneAddress}`] : []),
       ...(rack === undefined ? [] : [`--rack=${rack}`]),
       ...(added?.roles === undefined ? [] : [`--roles=${added.roles}`]),
     ]
@@ -84,6 +95,7 @@ export class Members {
   }
 
   onReady(nodeId: number): void {
+    this.#ready.add(nodeId)
     this.#joining.get(nodeId)?.(null)
     this.#joining.delete(nodeId)
   }
@@ -92,6 +104,7 @@ export class Members {
   onEnded(nodeId: number, code: number | null): string | null {
     const lastWords = this.#lastWords.get(nodeId) ?? ''
     this.#lastWords.delete(nodeId)
+    this.#ready.delete(nodeId)
     if (code !== exitCodes.config && code !== exitCodes.usage) return null
     const { added, removed } = this.#roster
     if (removalText.test(lastWords)) {
@@ -130,6 +143,10 @@ export class Members {
     const request = { nodeId, action: 'describe', acceptsDataLoss: false }
     const response = await askAny(asking, changeNodeApi, request).catch(() => null)
     return response !== null && kafkaErrorName(response.errorCode) === 'NONE'
+  }
+
+  #isBroker(node: LocalNode): boolean {
+    return this.#roster.added.find(({ nodeId }) => nodeId === node.nodeId)?.roles?.includes('broker') ?? true
   }
 
   #placeOf(nodeId: number): LocalNode {

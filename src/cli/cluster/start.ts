@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
+import { TcpBalancer } from '../../platform/sockets/tcp-balancer.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { checkJournalStore } from '../../server/data-dir/journal-store.ts'
 import type { LogLevel } from '../../server/settings/settings.ts'
@@ -10,7 +11,7 @@ import { CliError } from '../terminal/failure.ts'
 import { note, paint, write } from '../terminal/output.ts'
 import { onStopSignals } from '../terminal/stop-signal.ts'
 import { openControlPort } from './control-port.ts'
-import { directoryProblem, folderOf, type LayoutOptions, layOut, nodeTable } from './layout.ts'
+import { addressOf, directoryProblem, folderOf, type LayoutOptions, layOut, nodeTable } from './layout.ts'
 import { Members } from './members.ts'
 import { checkPorts } from './ports.ts'
 import { type AddProcess, ownProgram, type ProcessesOptions, runProcesses } from './processes.ts'
@@ -20,6 +21,8 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly textPort?: number | 'off'
   readonly httpPort?: number | 'off'
   readonly peerPort?: number
+  /** True for the default port. */
+  readonly oneAddress?: number | true
   readonly restart: boolean
   readonly store?: string
   readonly stateless?: boolean
@@ -43,6 +46,9 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   const changed = await changedRoster(flags)
   const roster = changed ?? foundingRoster(flags.nodes)
   const ports = { textPort: flags.textPort ?? null, httpPort: flags.httpPort ?? null, peerPort: flags.peerPort ?? null }
+  // Before the nodes' ports are checked, so that none of them is the same.
+  await using balancer = await openBalancer(flags)
+  const oneAddress = addressOf(balancer?.port ?? null)
   const layout = await findRoom({ ...flags, ...ports }, roster)
   await takeFolders(dataDir, roster, changed === null, flags.stateless === true)
   const more = [
@@ -54,7 +60,9 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
     flags.logLevel,
   ]
   const racks = flags.rack?.flat() ?? []
-  const members = new Members({ layout, program, flags: more, racks }, roster)
+  const members = new Members({ layout, program, flags: more, racks, oneAddress }, roster)
+  if (balancer !== null)
+    balancer.targets = () => members.balanced.map(({ kafka }) => ({ host: 'localhost', port: kafka }))
   let addProcess: AddProcess = () => null
   using control = await openControlPort(dataDir, wishes => members.add(wishes, addProcess))
   const showLine = await lineWriter()
@@ -78,14 +86,15 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
       control.publish()
       const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
       const kafka = members.nodes.map(node => `localhost:${node.kafka}`).join(',')
-      print(`tidelog cluster ready kafka=${kafka} data=${dataDir}\n`)
+      const shared = oneAddress === null ? '' : ` one-address=${oneAddress}`
+      print(`tidelog cluster ready kafka=${kafka}${shared} data=${dataDir}\n`)
       note(`all nodes are ready after ${seconds} s; Ctrl-C stops the cluster`)
     },
   }
   return await runProcesses(options, ask => onStopSignals(ask))
 }
 
-/** One address cannot be that of several nodes. */
+/** These cannot be the same for all nodes. */
 const ofOneNode = ['TIDELOG_ADVERTISE', 'TIDELOG_PEER_HOST', 'TIDELOG_PEER_PORT', 'TIDELOG_PEER_ADVERTISE']
 const environmentOf = () =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofOneNode.includes(name)))
@@ -101,6 +110,13 @@ const attemptsMax = 50
 
 /** The system gives these to nobody: not while the nodes are on their way, nor while one is started again. */
 const portsOfNobody = [10_000, 19_000] as const
+
+async function openBalancer({ oneAddress, basePort }: ClusterStartFlags): Promise<TcpBalancer | null> {
+  if (oneAddress === undefined) return null
+  const port = oneAddress !== true ? oneAddress : basePort === 0 ? 0 : basePort + 400
+  if (port > 65_535) throw new CliError(exitCodes.usage, `there is no port ${port}; give --one-address a port`)
+  return TcpBalancer.open({ host: 'localhost', port, portOption: 'one-address' })
+}
 
 /** Base port 0 looks for free ports. */
 async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutOptions> {
