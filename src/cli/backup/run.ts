@@ -14,9 +14,9 @@ import {
 } from '../../broker/internal/backups.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
-import { apis } from '../../wire/api-keys.ts'
 import { type Asking, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
+import { isOneAddress } from '../client/one-address.ts'
 import { verdictOf } from '../inspect/run.ts'
 import { CliError, everyError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -88,13 +88,14 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
   const given = parseBrokers(brokers)
   for (const address of given) {
     try {
-      await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] }))
-      return address
+      if (!(await isOneAddress(address))) return address
     } catch (error) {
       if (everyError(error).some(each => systemCode(each) === 'ECONNREFUSED')) continue
       const hint = 'if it uses SASL or TLS, add --client-config FILE'
       throw new CliError(exitCodes.unreachable, `${addressText(address)} does not respond like a broker; ${hint}`)
     }
+    const fact = `${addressText(address)} is one address for a whole cluster, and a backup is of one node`
+    throw new CliError(exitCodes.usage, `${fact}; give each node’s own address with --brokers HOST:PORT`)
   }
   const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
   throw new CliError(exitCodes.unreachable, `no broker responds at ${given.map(addressText).join(',')}; ${hint}`)

@@ -8,6 +8,7 @@
 import { connect, type Socket } from 'node:net'
 import { exitCodes } from '../../base/errors.ts'
 import { flattenRope, type Rope } from '../../base/rope.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
@@ -57,7 +58,10 @@ async function socketTo({ host, port }: Address): Promise<Socket> {
 }
 
 /** What a broker says of a config of its own; null for one that it does not have. Rejects with exit code `denied` where an ACL is missing. */
-export function brokerConfigAt(address: Address, configName: string): Promise<string | null> {
+export function brokerConfigAt(
+  address: Address,
+  configName: string,
+): Promise<{ readonly value: string | null; readonly isShared: boolean }> {
   return withBroker(address, async broker => {
     const { brokers } = await broker.ask(apis.metadata, 1, { topics: [] })
     // It answers for itself only, and does not say which of them it is.
@@ -80,7 +84,8 @@ export function brokerConfigAt(address: Address, configName: string): Promise<st
         `the broker at ${addressText(address)} reports ${configName} only with ${missing}`,
       )
     }
-    return results.flatMap(({ configs }) => configs).find(({ name }) => name === configName)?.value ?? null
+    const value = results.flatMap(({ configs }) => configs).find(({ name }) => name === configName)?.value ?? null
+    return { value, isShared: brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId }
   })
 }
 

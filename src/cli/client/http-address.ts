@@ -9,6 +9,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags } from '../terminal/options.ts'
 import { brokerConfigAt } from './broker-ask.ts'
 import { parseBrokers } from './brokers.ts'
+import { askApi, isObject } from './http-api.ts'
 import { unreachable } from './unreachable.ts'
 
 const httpPort = 8080
@@ -32,13 +33,14 @@ export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = h
     const told = await brokerConfigAt(broker, configName).catch(error => throwIfDenied(broker, error))
     if (told === undefined) continue
     isAnswered = true
-    if (told === '') {
+    if (told.value === '') {
       throw new CliError(
         exitCodes.runtime,
         `the HTTP listener of the broker at ${addressText(broker)} is disabled; enable it with --http-port`,
       )
     }
-    const address = told === null ? null : parseAddress(told)
+    const address = told.value === null ? null : parseAddress(told.value)
+    if (address !== null && told.isShared) return { address: await httpBehind(broker, address.port), isCertain: true }
     // The host that it listens on may be every address of its machine; the one where it has just been reached is good.
     if (address !== null) return { address: { host: broker.host, port: address.port }, isCertain: true }
   }
@@ -48,6 +50,32 @@ export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = h
     throw new CliError(exitCodes.unreachable, `no broker responds at ${brokers.map(addressText).join(',')}; ${hint}`)
   }
   return { address: usual, isCertain: false, isBrokerSilent: !isAnswered }
+}
+
+/**
+ * A load balancer or a tunnel may not forward the HTTP port, and another broker may have that port on its host. So each candidate must
+ * name the cluster. Any node of it will do.
+ */
+async function httpBehind(broker: Address, port: number): Promise<Address> {
+  const [{ allNodes }, { sharingAt }] = await Promise.all([import('./all-nodes.ts'), import('./one-address.ts')])
+  const [sharing, all] = await Promise.all([sharingAt(broker).catch(() => null), allNodes([broker])])
+  const own = all?.nodes.flatMap(({ httpHost, httpPort }) =>
+    httpHost === '' ? [] : { host: httpHost, port: httpPort },
+  )
+  const candidates = [{ host: broker.host, port }, ...(own ?? [])]
+  // All at once, because hosts behind a firewall each take the whole timeout.
+  const opening = candidates.map(isOpen)
+  let denied: CliError | null = null
+  for (const [index, address] of candidates.entries()) {
+    if (!(await opening[index])) continue
+    const node = await askApi(address, '/api/v1/node').catch(error => {
+      if (error instanceof CliError && error.exitCode === exitCodes.denied) denied ??= error
+    })
+    if (isObject(node) && node['clusterId'] === sharing?.clusterId) return address
+  }
+  const fact = `${addressText(broker)} is one address for a whole cluster, and this command needs the HTTP port of one of its nodes`
+  const todo = `forward port ${port} too, or give a node's HTTP address with --http HOST:PORT`
+  throw denied ?? new CliError(exitCodes.unreachable, `${fact}; ${todo}`)
 }
 
 /** A broker that refuses the client is there: whatever listens at the usual port may be another program, and must not get the password. */

@@ -1,10 +1,12 @@
 /** `tidelog store cost`: the brokers' counts of requests and their topics' bytes in the store, times what they cost. */
 import { exitCodes } from '../../base/errors.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from '../../config/monthly-cost.ts'
 import { amazonsPrices, dollarsOfRoom, pricesOf } from '../../config/store-prices.ts'
 import type { StoreOperation } from '../../engine/tiering/store-meter.ts'
-import { type Address, addressText } from '../../platform/sockets/address.ts'
+import { addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { allNodes } from '../client/all-nodes.ts'
 import { brokerConfigAt, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { findHttpDoor, type HttpDoor } from '../client/http-address.ts'
@@ -27,6 +29,8 @@ interface CostFlags extends BrokerFlags, HttpFlags, OutputFlags {
 interface Counts {
   readonly text: string
   readonly uptimeSeconds: number
+  readonly nodeId: unknown
+  readonly clusterId: unknown
 }
 
 interface Row {
@@ -58,8 +62,8 @@ async function countsAt(door: HttpDoor): Promise<Counts> {
   if (!text.includes('\ntidelog_store_up '))
     throw new CliError(exitCodes.runtime, 'this broker has no object store; start it with --store')
   const node = await askApi(door.address, '/api/v1/node')
-  const { uptimeSeconds: told } = isObject(node) ? node : {}
-  return { text, uptimeSeconds: typeof told === 'number' ? Math.max(told, 1) : 1 }
+  const { uptimeSeconds: told, id: nodeId, clusterId } = isObject(node) ? node : {}
+  return { text, uptimeSeconds: typeof told === 'number' ? Math.max(told, 1) : 1, nodeId, clusterId }
 }
 
 /** With `--http`, or where there is only one, of that broker alone. */
@@ -68,6 +72,7 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
   await refuseAnotherBroker(door, flags)
   const own = await countsAt(door)
   const brokers = flags.http === undefined ? await brokersOf(flags) : []
+  if (brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId) return countsBehind(flags, door, own)
   if (brokers.length < 2) return { all: [own], missing: [] }
   const ask = async (broker: string) => {
     const theirs = await findHttpDoor({ brokers: broker })
@@ -81,7 +86,21 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
   return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
 }
 
-async function brokersOf({ brokers }: BrokerFlags): Promise<readonly Address[]> {
+/** A shared listener leads to no particular node, so each is asked at its own HTTP address. */
+async function countsBehind({ brokers }: BrokerFlags, door: HttpDoor, own: Counts) {
+  const nodes = (await allNodes(parseBrokers(brokers)))?.nodes.filter(({ role }) => role !== 'storage')
+  if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
+  const asking = nodes.map(async ({ nodeId, httpHost: host, httpPort: port }) => {
+    if (nodeId === own.nodeId) return own
+    const counts = host === '' ? null : await countsAt({ address: { host, port }, isCertain: false }).catch(() => null)
+    return counts?.nodeId === nodeId && counts.clusterId === own.clusterId ? counts : null
+  })
+  const told = await Promise.all(asking)
+  const missing = nodes.filter((_, i) => told[i] === null).map(({ nodeId }) => `node ${nodeId}`)
+  return { all: [...new Set([own, ...told.filter(counts => counts !== null)])], missing }
+}
+
+async function brokersOf({ brokers }: BrokerFlags) {
   for (const address of parseBrokers(brokers)) {
     const told = await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })).catch(() => null)
     if (told !== null) return told.brokers
@@ -214,7 +233,7 @@ function monthText({ producedBytesPerSecond, prices, store, replicated }: Monthl
 async function pricesAt({ brokers }: BrokerFlags): Promise<string | null> {
   for (const address of parseBrokers(brokers)) {
     const told = await brokerConfigAt(address, 'tidelog.store.prices').catch(() => undefined)
-    if (told !== undefined) return told
+    if (told !== undefined) return told.value
   }
   return null
 }

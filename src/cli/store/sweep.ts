@@ -4,16 +4,18 @@ import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { allNodes } from '../client/all-nodes.ts'
-import { withBroker } from '../client/broker-ask.ts'
+import { type Asking, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
+import { sharingAt, withWantedNode } from '../client/one-address.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
 
 export async function sweepStore(flags: BrokerFlags & OutputFlags & { readonly yes?: boolean }): Promise<void> {
-  const leader = await leaderOf(flags)
-  const ask = (goOn: boolean) => withBroker(leader, broker => broker.ask(sweepStoreApi, 0, { goOn }))
-  const found = await ask(false).catch(() => {
+  const withController = await controllerOf(flags)
+  const ask = (goOn: boolean) => withController(broker => broker.ask(sweepStoreApi, 0, { goOn }))
+  const found = await ask(false).catch(error => {
+    if (error instanceof CliError) throw error
     throw new CliError(
       exitCodes.runtime,
       'this broker does not support this command: it is not tidelog, or an older release',
@@ -33,17 +35,39 @@ export async function sweepStore(flags: BrokerFlags & OutputFlags & { readonly y
   note('the sweep has resumed, at one folder per minute')
 }
 
-/** Of the cluster's metadata: it sweeps. */
-async function leaderOf({ brokers }: BrokerFlags): Promise<Address> {
+type WithNode = <T>(task: (broker: Asking) => Promise<T>) => Promise<T>
+
+/** Only the controller sweeps. */
+async function controllerOf({ brokers }: BrokerFlags): Promise<WithNode> {
   const given = parseBrokers(brokers)
   const all = await allNodes(given)
   const controller = all?.nodes.find(({ nodeId }) => nodeId === all.controllerId)
-  if (controller !== undefined) return { host: controller.host, port: controller.port }
+  const address = controller ?? (await controllerInMetadata(given, brokers))
+  const isShared = async (at: Address) => (await sharingAt(at).catch(() => null)) !== null
+  const places = [...given, address]
+  const areShared = await Promise.all(places.map(isShared))
+  const shared = places.filter((_, i) => areShared[i])
+  if (shared.length === 0) return task => withBroker(address, task)
+  if (all === null) throw new CliError(exitCodes.denied, 'this needs an ACL that allows ALTER on the cluster')
+  if (controller === undefined) throw noController()
+  return async task => {
+    for (const at of shared) {
+      const result = await withWantedNode(at, nodeId => nodeId === controller.nodeId, task)
+      if (result !== null) return result
+    }
+    const fact = `${brokers} does not lead to the controller, node ${controller.nodeId}`
+    throw new CliError(exitCodes.runtime, `${fact}; give that node’s own address with --brokers HOST:PORT`)
+  }
+}
+
+const noController = () => new CliError(exitCodes.unhealthy, 'the cluster has no controller at the moment')
+
+async function controllerInMetadata(given: readonly Address[], brokers: string): Promise<Address> {
   for (const address of given) {
     const told = await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })).catch(() => null)
     if (told === null) continue
     const leader = told.brokers.find(({ nodeId }) => nodeId === told.controllerId)
-    if (leader === undefined) throw new CliError(exitCodes.unhealthy, 'the cluster has no controller at the moment')
+    if (leader === undefined) throw noController()
     return { host: leader.host, port: leader.port }
   }
   const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'

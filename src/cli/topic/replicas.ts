@@ -1,6 +1,7 @@
 /** `topic config --replication-factor` and `--unassign`. The brokers choose the nodes, and create and remove the replicas. */
 import { exitCodes } from '../../base/errors.ts'
 import { keepsFactor, replicateTopicApi } from '../../broker/internal/replicate-topic.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
 import { withBroker } from '../client/broker-ask.ts'
@@ -30,7 +31,9 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
   const all = known?.nodes
   const storing = all?.filter(({ role }) => role !== 'broker').map(({ nodeId }) => nodeId)
   const nodes = storing ?? (await attempt('list the brokers', () => cluster.nodeIds()))
-  if (count !== null && count > nodes.length) {
+  // On a shared listener Metadata does not tell how many nodes there are.
+  const isShared = known === null && nodes.includes(sharedBrokerId)
+  if (count !== null && count > nodes.length && !isShared) {
     const there = nodes.length === 1 ? 'there is one node' : `there are ${nodes.length} nodes`
     throw new CliError(
       exitCodes.runtime,
@@ -38,9 +41,15 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
     )
   }
   // A broker that did not list its nodes does not know the request either, or has refused this user.
-  const response = known === null && !unassigns ? null : await ask(cluster, name, change)
+  const response = known === null && !unassigns && !isShared ? null : await ask(cluster, name, change)
   const error = response === null ? 'UNSUPPORTED_VERSION' : kafkaErrorName(response.errorCode)
-  if (error === 'UNSUPPORTED_VERSION' && count !== null && !unassigns && (known === null || response !== null))
+  if (
+    error === 'UNSUPPORTED_VERSION' &&
+    count !== null &&
+    !unassigns &&
+    !isShared &&
+    (known === null || response !== null)
+  )
     return assignReplicas(cluster, topic, nodes, count)
   if (response === null || error !== 'NONE') {
     const silent = `${cluster.name} did not respond: it is not tidelog, is an older release, or has stopped`

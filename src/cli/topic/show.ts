@@ -1,6 +1,9 @@
 /** `topic ls`, `topic info`: what there is. */
 import { ConfigResourceTypes } from '@platformatic/kafka'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import type { Address } from '../../platform/sockets/address.ts'
 import { type Cluster, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
+import { leadersAt } from '../client/one-address.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, paint, show, tableOf } from '../terminal/output.ts'
@@ -89,7 +92,11 @@ export async function describeTopic(name: string, flags: BrokerFlags & OutputFla
 async function shownPartitions(cluster: Cluster, topic: TopicFacts): Promise<ShownPartition[]> {
   const led = { ...topic, partitions: topic.partitions.filter(({ leader }) => leader >= 0) }
   const ranges = await cluster.ranges(led)
-  return topic.partitions.map(({ partition, leader, ...facts }) => {
+  // A shared listener names one broker as the leader of everything.
+  const isShared = led.partitions.some(({ leader }) => leader === sharedBrokerId)
+  const leaders = isShared ? await leadersAt((await cluster.nodes())[0] as Address, topic.name) : []
+  return topic.partitions.map(({ partition, leader: seen, ...facts }) => {
+    const leader = leaders[partition] ?? seen
     const range = ranges.get(partition)
     return {
       partition,

@@ -1,0 +1,51 @@
+/** Commands on a shared listener. Metadata names one broker there, and a load balancer may give each connection to another node. */
+import { listNodesApi } from '../../broker/internal/list-nodes.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { type Asking, withBroker } from './broker-ask.ts'
+
+/** A balancer that chooses among nine nodes at random misses a given one in less than 1 % of such series. */
+const connectionsMax = 40
+/** Enough to meet a second node. */
+const samplesMax = 12
+
+/** The cluster's id and the advertised address; null where the listener is not shared. */
+export async function sharingAt(address: Address): Promise<{ clusterId: string | null; advertised: Address } | null> {
+  const { brokers, clusterId } = await withBroker(address, broker => broker.ask(apis.metadata, 2, { topics: [] }))
+  const advertised = brokers.find(({ nodeId }) => nodeId === sharedBrokerId)
+  return advertised === undefined || brokers.length > 1 ? null : { clusterId, advertised }
+}
+
+/** Whether the address stands for the whole cluster. A node's own address does not, even on a shared listener. */
+export async function isOneAddress(address: Address): Promise<boolean> {
+  const { advertised } = (await sharingAt(address)) ?? {}
+  if (advertised === undefined) return false
+  if (advertised.port === address.port && advertised.host.toLowerCase() === address.host.toLowerCase()) return true
+  // It may be another name of the load balancer.
+  const met = new Set<number>()
+  for (let sample = 0; sample < samplesMax && met.size < 2; sample++) met.add(await withBroker(address, nodeIdOf))
+  return met.size > 1
+}
+
+/** Connects to a shared listener until a wanted node responds, and runs `task` on that connection. Null where none did. */
+export async function withWantedNode<T>(
+  address: Address,
+  isWanted: (nodeId: number) => boolean,
+  task: (broker: Asking) => Promise<T>,
+  waitMsMax?: number,
+): Promise<T | null> {
+  const attempt = async (broker: Asking) => (isWanted(await nodeIdOf(broker)) ? task(broker) : null)
+  for (let connections = 0; connections < connectionsMax; connections++) {
+    const result = await withBroker(address, attempt, waitMsMax)
+    if (result !== null) return result
+  }
+  return null
+}
+
+/** By partition; empty where the broker does not tell. */
+export async function leadersAt(address: Address, topic: string): Promise<readonly number[]> {
+  return (await withBroker(address, broker => broker.ask(listNodesApi, 0, { leadersOf: topic }))).leaders
+}
+
+const nodeIdOf = async (broker: Asking) => (await broker.ask(listNodesApi, 0, {})).nodeId

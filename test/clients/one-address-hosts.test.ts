@@ -1,0 +1,81 @@
+/** Three nodes on hosts of their own, behind an address that forwards only the Kafka port. The tests build on each other. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { TcpBalancer } from '../../src/platform/sockets/tcp-balancer.ts'
+import { Cli } from '../support/cli.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { steadyPort, Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
+
+const ids = [1, 2, 3]
+const hostOf = (id: number) => `127.0.0.${id + 1}`
+
+describe('nodes on several hosts behind one address', {
+  skip: process.platform !== 'linux' && 'needs 127.0.0.2',
+}, () => {
+  const cleanups = new AsyncDisposableStack()
+  const nodes = new Map<number, Tidelog>()
+  let [dir, address] = ['', '']
+  let [port, httpPort, peerPort] = [0, 0, 0]
+  let balancer: TcpBalancer
+  let cli: Cli
+  const leadTo = (...some: number[]) => {
+    balancer.targets = () => some.map(id => ({ host: hostOf(id), port }))
+  }
+  async function start(id: number, advertise = address): Promise<void> {
+    await nodes.get(id)?.stop()
+    const peers = ids.map(each => `${each}@${hostOf(each)}:${peerPort}`).join(',')
+    const flags = ['--node-id', `${id}`, '--peers', peers, '--host', hostOf(id), '--advertise', advertise]
+    const node = cleanups.use(Tidelog.spawn({ dataDir: join(dir, `node-${id}`), port, httpPort, flags }))
+    await nodes.set(id, node).get(id)?.ready()
+  }
+
+  before(async () => {
+    dir = cleanups.use(await tempDir()).path
+    ;[port, httpPort, peerPort] = [await steadyPort(), await steadyPort(), await steadyPort()]
+    balancer = cleanups.use(await TcpBalancer.open({ host: '127.0.0.1', port: 0, portOption: 'port' }))
+    address = `127.0.0.1:${balancer.port}`
+    cli = new Cli(address)
+    leadTo(...ids)
+    await Promise.all(ids.map(id => start(id)))
+  })
+  after(() => cleanups.disposeAsync())
+
+  it('are linked to at their own hosts', async () => {
+    const get = async (path: string) => (await fetch(`http://${hostOf(1)}:${httpPort}/api/v1/${path}`)).json()
+    await cli.text(['cluster', 'health', '--wait', '1m'])
+    assert.deepEqual(
+      ((await get('cluster')) as { nodes: { doors: unknown }[] }).nodes.map(({ doors }) => doors),
+      ids.map(id => ({ kafka: address, http: `${hostOf(id)}:${httpPort}` })),
+    )
+    assert.deepEqual(
+      ((await get('listeners')) as { otherNodes: unknown }).otherNodes,
+      [2, 3].map(id => ({ id, http: `${hostOf(id)}:${httpPort}` })),
+    )
+  })
+
+  it('are not mistaken for another broker that has the HTTP port on the host of the address', async () => {
+    await using _ = await Tidelog.start({ dataDir: join(dir, 'other'), httpPort, flags: ['--host', '127.0.0.1'] })
+    assert.match(await cli.text(['cluster', 'health', '--wait', '1m']), /^healthy +3 nodes/)
+  })
+
+  it('are not removed through a tunnel to the node itself, which would stop before it responds', async () => {
+    leadTo(2)
+    const { code, stderr } = await cli.run(['cluster', 'remove', '2'])
+    assert.match(`${code} ${stderr}`, /^1 .* leads only to node 2 itself; give another node’s own address/)
+    leadTo(...ids)
+  })
+
+  it('report it when only some share the address, until that is corrected', async () => {
+    await start(3, `${hostOf(3)}:${port}`)
+    const problem = `nodes 1 and 2 advertise the Kafka listener at ${address}, and node 3 at another address`
+    const { code, stdout } = await cli.run(['cluster', 'health'])
+    assert.deepEqual([code, stdout.includes(problem)], [6, true], stdout)
+    const isLogged = ({ stderr }: Tidelog) =>
+      stderr.split('\n').some(line => line.includes('"level":"error"') && line.includes(problem))
+    await eventually(60_000, 'an error in each log', () => [...nodes.values()].every(isLogged))
+    await start(3)
+    await cli.text(['cluster', 'health', '--wait', '1m'])
+  })
+})
