@@ -102,7 +102,7 @@ export class AppendQueue {
   /** Each is part of a request in flight, so the request budget bounds them. */
   #waiting: Entry[] = []
   #count = 0
-  /** Since when batches have been refused and none appended. */
+  /** Since when every batch has been refused with a retriable error. */
   #refusedSinceMs: number | null = null
   #backoffMs = backoffMsMin
   #stopWaiting: (() => void) | null = null
@@ -138,9 +138,11 @@ export class AppendQueue {
     if (!(appending instanceof Promise) && appending.error !== 'NONE') place.refused(appending)
     Promise.resolve(appending).then(
       outcome => {
-        if (outcome.error === 'NONE') this.#resetPatience()
-        if (outcome.error === 'NONE' || !affectsOrder(outcome.error)) entry.resolve(outcome)
-        else this.#onRefusal(entry, place, outcome)
+        if (outcome.error !== 'NONE' && affectsOrder(outcome.error)) this.#onRefusal(entry, place, outcome)
+        else {
+          this.#resetPatience()
+          entry.resolve(outcome)
+        }
         this.#onOutcome(round)
       },
       error => {
@@ -196,6 +198,7 @@ export class AppendQueue {
     } else if (this.#waiting.some(entry => this.#isLate(entry))) {
       // The round may never end. The client is told of what waits, and of whatever else the round refuses.
       this.#round = null
+      this.#resetPatience()
       for (const entry of this.#takeWaiting()) refuse(entry, entry.refusal ?? timedOutAppend)
     } else if (this.#waiting.length > 0) this.#watch()
   }

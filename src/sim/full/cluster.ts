@@ -14,7 +14,7 @@ import { inFull } from '../single/world.ts'
 import { Joiner } from './joiner.ts'
 import { Machine } from './machine.ts'
 import { drawPlan, type Plan, type Wishes } from './plan.ts'
-import { zones } from './zones/traffic.ts'
+import { zones } from './relay/traffic.ts'
 
 export interface Anomaly {
   readonly kind: string
@@ -96,7 +96,12 @@ export class NodesCluster {
       },
     })
     machine.rack = rack
+    if (this.hasOneAddress) machine.advertisedHost = 'balancer'
     return machine
+  }
+
+  get hasOneAddress(): boolean {
+    return this.plan.wishes.hasOneAddress === true
   }
 
   #newBucket(): SimulatedBucket {

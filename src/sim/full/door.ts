@@ -5,6 +5,7 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { flattenRope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { copyIn } from '../../node/links.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -18,6 +19,7 @@ import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord 
 import { fingerprint, makeBatch, readBatches } from '../single/batches.ts'
 import { inFull } from '../single/world.ts'
 import type { NodesCluster } from './cluster.ts'
+import { isCutOff } from './kafka-client.ts'
 import type { Life } from './machine.ts'
 
 export const notIdempotent = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
@@ -70,6 +72,7 @@ export class KafkaDoor implements ClientDoor {
         allowAutoTopicCreation: false,
       })
       const found = answer.topics[0]?.partitions.find(one => one.partitionIndex === partition)
+      if (found?.leaderId === sharedBrokerId) return this.#latency.pick(this.nodes)
       return found === undefined || found.leaderId < 0 ? null : found.leaderId
     })
   }
@@ -216,7 +219,8 @@ export class KafkaDoor implements ClientDoor {
         error => {
           // The connection is closed: how a broker says that something is wrong with acks=0, and that it stops.
           const isClosed = error instanceof ProtocolError && (!life.isServing || error.message.includes('acks=0'))
-          if (!life.isOver && !isClosed) this.#cluster.broken('request failed', `node ${node}: ${inFull(error)}`)
+          if (!life.isOver && !isClosed && !isCutOff(error))
+            this.#cluster.broken('request failed', `node ${node}: ${inFull(error)}`)
         },
       )
     })

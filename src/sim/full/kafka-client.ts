@@ -2,12 +2,14 @@
 import type { Prng } from '../../base/prng.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { copyIn } from '../../node/links.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
 import { inFull } from '../single/world.ts'
 import type { NodesCluster } from './cluster.ts'
 import type { Life } from './machine.ts'
@@ -20,6 +22,9 @@ export const transactionKeys = 1
 /** Thrown when a request gets no response. */
 export const noAnswer = new Error('no answer')
 
+/** A node that is cut off closes the connections of a shared listener. */
+export const isCutOff = (error: unknown): boolean => error instanceof ProtocolError && error.message.includes('cut off')
+
 /** Null if there was no response. The request may have been carried out. */
 export function orNull<T>(request: Promise<T>): Promise<T | null> {
   return request.catch(error => {
@@ -29,14 +34,14 @@ export function orNull<T>(request: Promise<T>): Promise<T | null> {
 }
 
 export class KafkaClient {
-  readonly #cluster: NodesCluster
+  readonly cluster: NodesCluster
   readonly #latency: Prng
   /** Who answered for what, by the kind of key and the key, or by the partition. */
   readonly #known = new Map<string, number>()
   #correlation = 0
 
   constructor(cluster: NodesCluster) {
-    this.#cluster = cluster
+    this.cluster = cluster
     this.#latency = cluster.prng.fork()
   }
 
@@ -70,7 +75,7 @@ export class KafkaClient {
     const answer = await this.call(this.anyNode(), apis.findCoordinator, 4, { keyType, coordinatorKeys: [key] })
     const found = answer.coordinators?.[0]
     if (found === undefined || found.errorCode !== 0) {
-      this.#cluster.count(`find coordinator: ${kafkaErrorName(found?.errorCode ?? -1)}`)
+      this.cluster.count(`find coordinator: ${kafkaErrorName(found?.errorCode ?? -1)}`)
       throw noAnswer
     }
     return found.nodeId
@@ -97,13 +102,13 @@ export class KafkaClient {
   }
 
   anyNode(): number {
-    return this.#latency.pick([...this.#cluster.machines.keys()])
+    return this.#latency.pick([...this.cluster.machines.keys()])
   }
 
   call<A extends Api>(node: number, api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>> {
     return this.visit(node, api.name, async (broker, life) => {
       const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
-      const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
+      const frame = copyIn(this.cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
       const answer = await broker.handle(frame, life.connection)
       if (answer === null) return new Promise<never>(() => {})
       const decoded = decodeResponse(api, version, copyOf(answer)).body
@@ -114,11 +119,11 @@ export class KafkaClient {
 
   /** A request and its response cross a network that loses either now and then; a node that ended does not respond. */
   visit<T>(node: number, what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T> {
-    const { scheduler, machines } = this.#cluster
+    const { scheduler, machines } = this.cluster
     return new Promise((resolve, reject) => {
       scheduler.after(answerMs, () => reject(noAnswer))
       scheduler.after(this.#latencyMs(), () => {
-        const life = machines.get(node)?.life ?? null
+        const life = machines.get(node === sharedBrokerId ? this.anyNode() : node)?.life ?? null
         // The connection is refused.
         if (life?.isServing !== true || life.broker === null) return reject(noAnswer)
         request(life.broker, life).then(
@@ -128,7 +133,8 @@ export class KafkaClient {
           },
           error => {
             // One that stops in order closes the connection.
-            if (life.isServing) this.#cluster.broken('request failed', `${what} at node ${node}: ${inFull(error)}`)
+            if (isCutOff(error)) reject(noAnswer)
+            else if (life.isServing) this.cluster.broken('request failed', `${what} at node ${node}: ${inFull(error)}`)
           },
         )
       })

@@ -78,6 +78,8 @@ export class Machine {
   skewMs = 0
   /** Its `--rack`, from the next start on. */
   rack = ''
+  /** Null for one of its own. */
+  advertisedHost: string | null = null
   /** What is at its `--journal-store`. A node that starts while this is null has no such flag. */
   volume: SimulatedVolume | null = null
   /** Its `--accept-data-loss`, from the next start on. */
@@ -304,7 +306,7 @@ export class Machine {
     }
     engine.onRenamed = meet
     meet()
-    engine.begin([{ name: 'kafka', host: `node-${nodeId}`, port: 9092 }])
+    engine.begin([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
     await engine.whenRegistered
     life.isServing = true
   }

@@ -23,6 +23,10 @@ export interface Wishes {
   readonly isStateless?: boolean
   /** The nodes are in three zones, and the listener of each has its zone. */
   readonly hasZones?: boolean
+  /** All nodes advertise one address, and each request there may reach any of them. */
+  readonly hasOneAddress?: boolean
+  /** Nothing fails, so no transactional producer may get a retriable error. */
+  readonly isCalm?: boolean
   /** There is a compacted topic, too. */
   readonly hasTable?: boolean
   /** There is a topic that wants all nodes, too, and the journals are short. */

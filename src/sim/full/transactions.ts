@@ -4,6 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
+import { retriable } from '../../broker/records/produce-order.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { inFull } from '../single/world.ts'
@@ -153,7 +154,11 @@ export class KafkaServer implements Server {
       timeoutMs: answerMs,
       topicData: [{ name: topic, partitionData: [{ index: partition, records: ropeOf(Buffer.from(batch)) }] }],
     })
-    return this.#client.noting(topic, partition, answer.responses[0]?.partitionResponses[0]?.errorCode)
+    const error = this.#client.noting(topic, partition, answer.responses[0]?.partitionResponses[0]?.errorCode)
+    const { cluster } = this.#client
+    if (retriable.has(error) && cluster.plan.wishes.isCalm === true)
+      cluster.broken('produce error', `${topic}-${partition} in a transaction: ${error}`)
+    return error
   }
 
   async stage({ transactionalId, self, version }: Who, consumer: Parameters<Server['stage']>[1], offset: number) {

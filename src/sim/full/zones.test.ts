@@ -5,9 +5,9 @@ import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { Ground } from './diskless/ground.ts'
+import { ZoneClient } from './relay/zone-client.ts'
 import { runNodes } from './run.ts'
 import { relayObjectsOf, zoneScenarios } from './scenarios/zones.ts'
-import { ZoneClient } from './zones/zone-client.ts'
 
 const large = Buffer.alloc(300_000, 1)
 

@@ -3,18 +3,19 @@
  * thresholds and a store as slow as S3. Every zone produces to all partitions and consumes all of them. Exits with 1 at 2 % or more.
  */
 
-import { withZoneTraffic } from '../scenarios/zones.ts'
+import { disklessTopic } from '../relay/traffic.ts'
+import { withRelayTraffic } from '../scenarios/zones.ts'
 import { Ground } from './ground.ts'
 
 const seconds = Number(process.argv[2] ?? 10)
-const load = { partitions: 12, hasReplicated: false, batchBytes: [192 << 10], pauseMs: 220, rackZone: null }
+const load = { topics: { [disklessTopic]: 12 }, batchBytes: [192 << 10], pauseMs: 220, rackZone: null }
 
 using ground = await Ground.start({}, 32 << 20, { hasZones: true, roles: () => Array(6).fill('both') })
 const { run } = ground
 run.links.onBytes = (from, to, bytes) => {
   if (run.machine(from).rack !== run.machine(to).rack) run.count('zones: bytes across', bytes)
 }
-await withZoneTraffic(run, load, () => run.pass(seconds * 1000))
+await withRelayTraffic(run, load, () => run.pass(seconds * 1000))
 const [produced = 0, consumed = 0, across = 0] = ['produced', 'consumed', 'across'].map(what =>
   run.counts.get(`zones: bytes ${what}`),
 )

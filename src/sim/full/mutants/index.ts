@@ -8,6 +8,7 @@ import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant-list.ts'
 import { copyMutated } from '../../single/mutants.ts'
 import { disklessMutants } from './diskless.ts'
+import { forwardingMutants } from './forwarding.ts'
 import { idlePartitionMutants } from './idle-partitions.ts'
 import { joinMutants } from './joins.ts'
 import { leavingMutants } from './leaving.ts'
@@ -281,6 +282,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   },
   ...rackMutants,
   ...zoneMutants,
+  ...forwardingMutants,
   ...leavingMutants,
   ...queueMutants,
   ...idlePartitionMutants,

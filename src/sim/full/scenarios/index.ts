@@ -4,6 +4,7 @@ import { anyFault, crash, part, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
 import { disklessScenarios } from './diskless.ts'
+import { forwardingScenarios } from './forwarding.ts'
 import { idlePartitions } from './idle-partitions.ts'
 import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
@@ -97,6 +98,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...leavingScenarios,
   ...queueScenarios,
   idlePartitions,
+  ...forwardingScenarios,
 ]
 
 /** So many troubles, with some peace between them. */

@@ -4,8 +4,8 @@ import type { Prng } from '../../../base/prng.ts'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather, type SimulatedBucket } from '../../fakes/object-store.ts'
 import { anyFault } from '../faults.ts'
+import { disklessTopic, type Load, RelayTraffic, replicatedTopic, zones } from '../relay/traffic.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
-import { disklessTopic, type Load, replicatedTopic, ZoneTraffic, zones } from '../zones/traffic.ts'
 import { storedTuning } from './diskless.ts'
 
 const finishLimitMs = 40_000
@@ -17,20 +17,35 @@ function zoneTuning(prng: Prng) {
 }
 
 const zoned = { storeShare: 1, isUnhurried: true, hasZones: true, transactionTimeoutMs: 4000, tuning: zoneTuning }
-const lightLoad: Load = { partitions: 2, hasReplicated: true, batchBytes: [0, 20, 1500], pauseMs: 80, rackZone: 'c' }
+const partitions = 2
+const lightLoad: Load = {
+  topics: { [disklessTopic]: partitions, [replicatedTopic]: 1 },
+  batchBytes: [0, 20, 1500],
+  pauseMs: 80,
+  rackZone: 'c',
+}
+
+/** A batch that a leader has stamped must still be taken by the next one. */
+export const rotatingTopic = 'rotating'
+const topicConfigs: Readonly<Record<string, Record<string, string>>> = {
+  [disklessTopic]: { 'tidelog.flush': 'store', 'tidelog.segment.writer': 'sticky' },
+  [replicatedTopic]: { 'tidelog.flush': 'sync' },
+  [rotatingTopic]: {
+    'tidelog.flush': 'sync',
+    'tidelog.segment.writer': 'rotate',
+    'tidelog.segment.records': '20',
+    'message.timestamp.type': 'LogAppendTime',
+  },
+}
 
 export const relayObjectsOf = (run: NodesRun) =>
   [...(run.bucket?.objects.keys() ?? [])].filter(key => key.includes('/z/'))
 
 /** Runs the load during `trouble`, heals everything, and waits until every consumer has every acknowledged batch. */
-export async function withZoneTraffic(run: NodesRun, load: Load, trouble: () => Promise<void>): Promise<void> {
-  await run.createTopic(disklessTopic, load.partitions, {
-    'tidelog.flush': 'store',
-    'tidelog.segment.writer': 'sticky',
-  })
-  if (load.hasReplicated) await run.createTopic(replicatedTopic, 1, { 'tidelog.flush': 'sync' })
+export async function withRelayTraffic(run: NodesRun, load: Load, trouble: () => Promise<void>): Promise<void> {
+  for (const [name, count] of Object.entries(load.topics)) await run.createTopic(name, count, topicConfigs[name] ?? {})
   await run.pass(500)
-  const traffic = new ZoneTraffic(run, load)
+  const traffic = new RelayTraffic(run, load)
   traffic.start()
   await trouble()
   run.heal()
@@ -45,7 +60,7 @@ export async function withZoneTraffic(run: NodesRun, load: Load, trouble: () => 
 
 async function moveWriter(run: NodesRun): Promise<void> {
   const topic = run.metadata?.topicNamed(disklessTopic)
-  const index = run.prng.between(0, lightLoad.partitions)
+  const index = run.prng.between(0, partitions)
   const engine = run.machines.get(topic?.partitions[index]?.chain.at(-1)?.writer ?? 0)?.life?.engine
   if (topic !== undefined) engine?.node.partitions.roll({ topicId: topic.id, index }, 'rotation')
   run.count('zones: writers moved')
@@ -80,7 +95,7 @@ async function loseZone(run: NodesRun): Promise<void> {
 }
 
 /** Too short for anybody to count as down: only what is on its way is lost. */
-async function breakConnection(run: NodesRun): Promise<void> {
+export async function breakConnection(run: NodesRun): Promise<void> {
   for (let left = 5; left > 0; left--) {
     const [one = 1, other = 2] = run.shuffledNodeIds()
     run.links.separate([one as NodeId, other as NodeId])
@@ -100,7 +115,7 @@ async function badWeather(run: NodesRun): Promise<void> {
 const faults = [anyFault, anyFault, moveWriter, moveWriter, killRelay, loseZone, breakConnection, badWeather]
 
 function troubles(run: NodesRun): Promise<void> {
-  return withZoneTraffic(run, lightLoad, async () => {
+  return withRelayTraffic(run, lightLoad, async () => {
     for (let left = run.prng.between(3, 7); left > 0 && !run.isBroken; left--) {
       await run.pass(1000 * run.prng.float())
       await run.prng.pick(faults)(run)

@@ -4,6 +4,7 @@ import type { Prng } from '../../../base/prng.ts'
 import { ropeOf, sliceRope } from '../../../base/rope.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import type { ConnectionContext } from '../../../broker/request/context.ts'
+import { sharedBrokerId } from '../../../cluster/shared-address.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import { copyIn } from '../../../node/links.ts'
 import { type Api, apis } from '../../../wire/api-keys.ts'
@@ -27,6 +28,7 @@ export interface ZoneGround {
   readonly machines: ReadonlyMap<number, { readonly rack: string; readonly life: ServingLife | null }>
   readonly scheduler: { readonly wallMs: number }
   readonly isBroken: boolean
+  readonly hasOneAddress: boolean
   spawn(client: (prng: Prng) => Promise<unknown>): void
   sleep(ms: number): Promise<void>
   count(what: string, by?: number): void
@@ -64,9 +66,13 @@ export class ZoneClient {
     return this.#partitions.get(`${topic}-${index}`)
   }
 
+  anyNode(): number {
+    return this.#prng.pick([...this.#ground.machines.keys()])
+  }
+
   /** As real clients do, it accepts another leader unless the epoch is lower. */
   async refresh(topics: readonly string[]): Promise<void> {
-    const nodeId = this.#prng.pick([...this.#ground.machines.keys()])
+    const nodeId = this.#ground.hasOneAddress ? sharedBrokerId : this.anyNode()
     const request = { topics: topics.map(name => ({ name })), allowAutoTopicCreation: false }
     for (const { name, partitions } of (await this.send(nodeId, apis.metadata, 12, request, false))?.topics ?? []) {
       for (const one of partitions) {
@@ -116,7 +122,7 @@ export class ZoneClient {
   connectionTo(nodeId: number): Connection | null {
     const known = this.#connections.get(nodeId)
     if (known !== undefined && !known.closed.signal.aborted) return known.life.isServing ? known : this.#close(known)
-    const life = this.#ground.machines.get(nodeId)?.life
+    const life = this.#ground.machines.get(nodeId === sharedBrokerId ? this.anyNode() : nodeId)?.life
     if (life?.isServing !== true) return null
     const closed = new AbortController()
     const from = { principal: 'User:simulated', clientHost: '/127.0.0.1', listener: 'OTHER' }

@@ -1,8 +1,10 @@
 /**
- * Producers and consumers in every zone, on a diskless topic and a replicated one. Producers have five requests under way and retry. Every
- * consumer must see each producer's batches first in the order in which they were sent, and those of an idempotent producer once.
+ * Three producers and three consumers of each partition, whose requests are relayed: they are in three zones, or do not go to the leader.
+ * Producers have five requests under way and retry. Every consumer must see each producer's batches first in the order in which they were
+ * sent, those of an idempotent producer once, and no batch more often than its producer sent it.
  */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import { sharedBrokerId } from '../../../cluster/shared-address.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
@@ -15,12 +17,16 @@ export const disklessTopic = 'zoned'
 export const replicatedTopic = 'beside'
 
 export interface Load {
-  readonly partitions: number
-  readonly hasReplicated: boolean
+  /** Partitions by topic. */
+  readonly topics: Readonly<Record<string, number>>
   readonly batchBytes: readonly number[]
   readonly pauseMs: number
   /** Consumers in this zone name it by `client.rack` alone. */
   readonly rackZone: string | null
+  /** Clients have no zone, and a producer stays with any node until it gets an error. */
+  readonly ignoresLeaders?: boolean
+  /** Nothing fails, so no producer may get an error. Some use acks=1 or acks=0 then. */
+  readonly isCalm?: boolean
 }
 
 interface Place {
@@ -32,7 +38,10 @@ interface Producer extends Place {
   /** Its place in `zones`. */
   readonly number: number
   readonly isIdempotent: boolean
+  readonly acks: number
   acknowledged: number
+  /** By serial: how often it was sent. */
+  readonly sends: number[]
 }
 
 interface Position extends Place {
@@ -41,13 +50,15 @@ interface Position extends Place {
   replica: number | null
   /** By producer: the serial that is new next. */
   readonly next: number[]
+  /** By stamp: how often the batch has been read. */
+  readonly reads: number[]
 }
 
 const inFlightMax = 5
 const backOffMs = 100
 const metadataAgeMs = 2000
 
-export class ZoneTraffic {
+export class RelayTraffic {
   readonly #ground: ZoneGround
   readonly #load: Load
   readonly #places: readonly Place[]
@@ -63,29 +74,38 @@ export class ZoneTraffic {
     this.#ground = ground
     this.#load = load
     this.#firstMs = Math.floor(ground.scheduler.wallMs)
-    this.#places = [
-      ...Array.from({ length: load.partitions }, (_, index) => ({ topic: disklessTopic, index })),
-      ...(load.hasReplicated ? [{ topic: replicatedTopic, index: 0 }] : []),
-    ]
-    this.#topics = [...new Set(this.#places.map(({ topic }) => topic))]
+    this.#topics = Object.keys(load.topics)
+    this.#places = Object.entries(load.topics).flatMap(([topic, length]) =>
+      Array.from({ length }, (_, index) => ({ topic, index })),
+    )
   }
 
   start(): void {
     const ground = this.#ground
+    const { ignoresLeaders = false, isCalm = false } = this.#load
     for (const [number, zone] of zones.entries()) {
-      const sender = new ZoneClient(ground, zone, `sender,tidelog_zone=${zone}`)
+      const named = ignoresLeaders ? '' : `tidelog_zone=${zone}`
+      const sender = new ZoneClient(ground, zone, `sender,${named}`)
       for (const place of this.#places) {
-        const producer = { ...place, number, isIdempotent: ground.prng.chance(0.5), acknowledged: 0 }
+        const isIdempotent = ground.prng.chance(0.5)
+        const acks = isCalm && !isIdempotent ? ground.prng.pick([-1, 1, 0]) : -1
+        const producer = { ...place, number, isIdempotent, acks, acknowledged: 0, sends: [] }
         this.#producers.push(producer)
         this.#producing++
         ground.spawn(prng => this.#produce(sender, producer, () => prng.float()).then(() => this.#producing--))
       }
       const isByRack = zone === this.#load.rackZone
-      const reader = new ZoneClient(ground, zone, isByRack ? 'reader' : `reader tidelog_zone=${zone}`)
-      const positions = this.#places.map(place => ({ ...place, offset: 0, replica: null, next: zones.map(() => 0) }))
+      const reader = new ZoneClient(ground, zone, isByRack ? 'reader' : `reader ${named}`)
+      const positions = this.#places.map(place => ({
+        ...place,
+        offset: 0,
+        replica: null,
+        next: zones.map(() => 0),
+        reads: [],
+      }))
       this.#positions.push(...positions)
       for (const client of [sender, reader]) ground.spawn(() => this.#keepFresh(client))
-      for (const nodeId of ground.machines.keys())
+      for (const nodeId of [...ground.machines.keys(), ...(ground.hasOneAddress ? [sharedBrokerId] : [])])
         ground.spawn(() => this.#consume(reader, nodeId, positions, isByRack))
     }
   }
@@ -123,14 +143,14 @@ export class ZoneTraffic {
     let sent = 0
     while (this.#goesOn && (this.#state === 'running' || producer.acknowledged < sent)) {
       await client.refresh(this.#topics)
-      const leader = client.partition(producer.topic, producer.index)?.leaderId ?? -1
+      const named = () => client.partition(producer.topic, producer.index)?.leaderId ?? -1
+      const isFree = this.#load.ignoresLeaders === true && !this.#ground.hasOneAddress
+      const leader = isFree ? client.anyNode() : named()
       const underWay: Promise<void>[] = []
       const connection = client.connectionTo(leader)
       let hasFailed = connection === null
       for (let serial = producer.acknowledged; !hasFailed && this.#goesOn; serial++) {
-        const isMoved =
-          client.partition(producer.topic, producer.index)?.leaderId !== leader ||
-          client.connectionTo(leader) !== connection
+        const isMoved = (!isFree && named() !== leader) || client.connectionTo(leader) !== connection
         if (isMoved || (serial >= sent && this.#state !== 'running')) break
         const sending = this.#send(client, leader, producer, serial).then(isStored => {
           if (!isStored) hasFailed = true
@@ -150,7 +170,7 @@ export class ZoneTraffic {
 
   async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
     const ground = this.#ground
-    const { topic, index, number, isIdempotent } = producer
+    const { topic, index, number, isIdempotent, acks, sends } = producer
     const { batchBytes } = this.#load
     const batch = makeBatch({
       id: serial,
@@ -160,9 +180,14 @@ export class ZoneTraffic {
       producer: isIdempotent ? { id: 1e9 + number, epoch: 0, sequence: serial } : null,
     })
     const topicData = [{ name: topic, partitionData: [{ index, records: ropeOf(batch) }] }]
-    const response = await client.send(leader, apis.produce, 11, { acks: -1, timeoutMs: 8000, topicData })
+    const { signal } = client.connectionTo(leader)?.closed ?? {}
+    sends[serial] = (sends[serial] ?? 0) + 1
+    const response = await client.send(leader, apis.produce, 11, { acks, timeoutMs: 8000, topicData })
     const told = response?.responses[0]?.partitionResponses[0]
-    const error = told === undefined ? 'no response' : kafkaErrorName(told.errorCode)
+    const isSilentSuccess = acks === 0 && signal?.aborted === false
+    const error = told === undefined ? (isSilentSuccess ? 'NONE' : 'no response') : kafkaErrorName(told.errorCode)
+    if (error !== 'NONE' && this.#load.isCalm === true)
+      ground.broken('produce error', `${topic}-${index} at node ${leader}: ${error}, ${told?.errorMessage}`)
     ground.count(error === 'NONE' ? 'zones: bytes produced' : `zones: ${error}`, error === 'NONE' ? batch.length : 1)
     const hint = told?.currentLeader.leaderId ?? -1
     const rackOf = (nodeId: number) => ground.machines.get(nodeId)?.rack
@@ -229,7 +254,8 @@ export class ZoneTraffic {
   }
 
   #take(position: Position, bytes: Buffer): void {
-    const { topic, index, next } = position
+    const { topic, index, next, reads } = position
+    const producers = this.#producers.filter(one => one.topic === topic && one.index === index)
     for (let at = 0; at < bytes.length; ) {
       const header = readBatchHeader(bytes.subarray(at))
       const stamp = header.baseTimestamp - this.#firstMs
@@ -239,6 +265,8 @@ export class ZoneTraffic {
         this.#ground.broken('wrong offset', `${what}, not at ${position.offset}`)
       if (serial > next[number]!) this.#ground.broken('out of order', `${what}, before batch ${next[number]}`)
       if (serial < next[number]! && header.producerId >= 0) this.#ground.broken('stored twice', what)
+      reads[stamp] = (reads[stamp] ?? 0) + 1
+      if (reads[stamp] > (producers[number]?.sends[serial] ?? 0)) this.#ground.broken('sent again by a broker', what)
       next[number] = Math.max(next[number]!, serial + 1)
       position.offset++
       at += header.bytes

@@ -1,0 +1,231 @@
+/** Forwarded batches and shared listeners, on three real engines. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import type { NodeId } from '../../base/ids.ts'
+import { flattenRope } from '../../base/rope.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
+import { handlers } from '../broker.ts'
+import { EngineCluster, type EngineClusterOptions } from '../testing/engine-cluster.ts'
+import { type Asker, batchOf, errorIn } from '../testing/test-broker.ts'
+import { envelopeApi } from './messages.ts'
+import { routes } from './routes.ts'
+
+const small = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.num.partitions': '3' }
+const all = [0, 1, 2]
+
+/** Node n + 1 leads partition n of `t`. */
+async function withTopic(options: EngineClusterOptions): Promise<EngineCluster> {
+  const cluster = await EngineCluster.start(3, { ...options, set: { ...small, ...options.set } })
+  const assignments = all.map(index => all.map(step => (((index + step) % 3) + 1) as NodeId))
+  const spec = { name: 't', partitions: 3, replicationFactor: 3, assignments, configs: new Map() }
+  await cluster.node(1).engine.createTopic(spec)
+  await cluster.until('all nodes know the leaders', () =>
+    all.every(at =>
+      cluster
+        .node(at + 1)
+        .engine.topicByName('t')
+        ?.partitions.every(one => one.leader > 0),
+    ),
+  )
+  return cluster
+}
+
+async function produce(cluster: EngineCluster, nodeId: number, value: string, from?: Asker) {
+  const topicData = [{ name: 't', partitionData: all.map(index => ({ index, records: batchOf([value]) })) }]
+  const response = await cluster.node(nodeId).ask(apis.produce, 12, { acks: -1, timeoutMs: 30_000, topicData }, from)
+  return { ...response, errors: response.responses[0]?.partitionResponses.map(errorIn) }
+}
+
+it('every API says where a shared listener serves it', () => {
+  assert.deepEqual(new Set(routes.keys()), new Set(handlers.map(({ api }) => api)))
+})
+
+describe('a broker that does not lead a partition', () => {
+  const hostOf = (nodeId: number) => `node-${nodeId}`
+
+  it('forwards the batch, counts it, and still refuses a consumer', async () => {
+    await using cluster = await withTopic({ hostOf })
+    assert.deepEqual((await produce(cluster, 1, 'x')).errors, ['NONE', 'NONE', 'NONE'])
+    assert.equal(cluster.node(1).broker.relay?.forwardedBatches, 2)
+    assert.equal(cluster.node(3).engine.topicByName('t')?.partitions[2]?.highWatermark, 1)
+    const topics = [{ topic: 't', partitions: [{ partition: 1, fetchOffset: 0, partitionMaxBytes: 1000 }] }]
+    const fetched = await cluster.node(1).ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 1, topics })
+    assert.equal(errorIn(fetched.responses[0]?.partitions[0]), 'NOT_LEADER_OR_FOLLOWER')
+  })
+
+  it('refuses it as Kafka does with tidelog.produce.forward=false, and for a leader of an earlier release', async t => {
+    const refused = ['NONE', 'NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER']
+    await using off = await withTopic({ hostOf, set: { 'tidelog.produce.forward': 'false' } })
+    assert.deepEqual((await produce(off, 1, 'x')).errors, refused)
+    await using mixed = await withTopic({ hostOf })
+    const { engine } = mixed.node(1)
+    const nodes = engine.nodes().map(node => (node.nodeId === 1 ? node : { ...node, featureLevel: 12 }))
+    t.mock.method(engine, 'nodes', () => nodes)
+    const response = await produce(mixed, 1, 'x')
+    assert.deepEqual(response.errors, refused)
+    assert.equal(response.responses[0]?.partitionResponses[1]?.currentLeader.leaderId, 2)
+  })
+
+  it('keeps the batch while it has no connection to the leader', async t => {
+    await using cluster = await withTopic({ hostOf })
+    const own = cluster.node(1).engine.topicByName('t')?.partitions[0]
+    const watched = t.mock.method(cluster.node(1).engine.topicByName('t')?.partitions[1] as PartitionStore, 'onChange')
+    cluster.refusesCalls = true
+    const producing = produce(cluster, 1, 'x')
+    await cluster.until('it has tried twice', () => own?.highWatermark === 1 && watched.mock.callCount() > 1)
+    cluster.refusesCalls = false
+    assert.deepEqual((await producing).errors, ['NONE', 'NONE', 'NONE'])
+  })
+})
+
+describe('behind one address', () => {
+  const admin = { principal: 'User:admin' }
+  const groups = ['a', 'b', 'c', 'd', 'e', 'f']
+  let cluster: EngineCluster
+  const ask: ReturnType<EngineCluster['node']>['ask'] = (api, version, body, from = admin) =>
+    cluster.node(1).ask(api, version, body, from)
+  const commit = async (groupId: string, from?: Asker) => {
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: null }] }]
+    const response = await ask(apis.offsetCommit, 8, { groupId, generationIdOrMemberEpoch: -1, topics }, from)
+    return errorIn(response.topics[0]?.partitions[0])
+  }
+
+  before(async () => {
+    const set = {
+      'super.users': admin.principal,
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    }
+    cluster = await withTopic({ hostOf: () => 'balancer', set })
+    await produce(cluster, 1, 'first', admin)
+    await ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: groups })
+    const { groups: coordinator } = cluster.node(1).broker
+    await cluster.until(
+      'groups are on all nodes',
+      () => new Set(groups.map(id => coordinator.coordinatorOf(id))).size === 3,
+    )
+    for (const groupId of groups) while ((await commit(groupId)) !== 'NONE');
+  })
+  after(() => cluster[Symbol.asyncDispose]())
+
+  it('one broker is the controller, every leader and every coordinator; replicas keep their ids', async () => {
+    const one = { nodeId: sharedBrokerId, host: 'balancer', port: 9092 }
+    const { brokers, controllerId, topics } = await ask(apis.metadata, 12, { topics: [{ name: 't' }] })
+    assert.deepEqual([brokers, controllerId], [[{ ...one, rack: null }], sharedBrokerId])
+    const { leaderId, replicaNodes } = topics[0]?.partitions[1] ?? {}
+    assert.deepEqual([leaderId, replicaNodes], [sharedBrokerId, [2, 3, 1]])
+    const { coordinators } = await ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: groups })
+    for (const { nodeId, host, port } of coordinators) assert.deepEqual({ nodeId, host, port }, one)
+    const described = await ask(apis.describeCluster, 2, { includeClusterAuthorizedOperations: false })
+    assert.deepEqual(
+      described.brokers.map(({ brokerId }) => brokerId),
+      [sharedBrokerId],
+    )
+  })
+
+  it('a node serves the records and offsets of all leaders, also to a consumer with a rack', async () => {
+    const seen = new Set<number>()
+    while (seen.size < 3) {
+      const partitions = all.flatMap(at =>
+        seen.has(at) ? [] : [{ partition: at, fetchOffset: 0, partitionMaxBytes: 999 }],
+      )
+      const request = { maxWaitMs: 1000, minBytes: 1, rackId: 'r', topics: [{ topic: 't', partitions }] }
+      for (const one of (await ask(apis.fetch, 12, request)).responses[0]?.partitions ?? []) {
+        assert.deepEqual([errorIn(one), one.preferredReadReplica], ['NONE', -1])
+        if (one.records !== null && flattenRope(one.records).includes('first')) seen.add(one.partitionIndex)
+      }
+    }
+    const partitions = all.map(partitionIndex => ({ partitionIndex, timestamp: -1 }))
+    const listed = await ask(apis.listOffsets, 7, { replicaId: -1, topics: [{ name: 't', partitions }] })
+    assert.deepEqual(
+      listed.topics[0]?.partitions.map(({ offset }) => offset),
+      [1, 1, 1],
+    )
+  })
+
+  it('a request for several groups has the answers of all coordinators', async () => {
+    const listed = await ask(apis.listGroups, 5, {})
+    assert.deepEqual([errorIn(listed), listed.groups.map(one => one.groupId).sort()], ['NONE', groups])
+    const fetched = await ask(apis.offsetFetch, 9, { groups: groups.map(groupId => ({ groupId, topics: null })) })
+    const offsets = fetched.groups.map(one => `${one.groupId} ${one.topics[0]?.partitions[0]?.committedOffset}`)
+    assert.deepEqual(
+      offsets.sort(),
+      groups.map(groupId => `${groupId} 1`),
+    )
+    for (const groupId of groups) {
+      const old = await ask(apis.offsetFetch, 5, { groupId, topics: null })
+      assert.equal(old.topics[0]?.partitions[0]?.committedOffset, 1)
+    }
+  })
+
+  it('log directories are those of all nodes', async () => {
+    const { results } = await ask(apis.describeLogDirs, 4, { topics: null })
+    assert.deepEqual(
+      results.map(({ logDir }) => logDir.split(':')[0]),
+      ['1', '2', '3'],
+    )
+  })
+
+  it("the coordinator and the first node apply the client's ACLs, with its host", async () => {
+    const allow = { principal: 'User:ann', host: '192.0.2.1', operation: 3, permissionType: 3, resourcePatternType: 3 }
+    const creations = [2, 3].map(resourceType => ({ ...allow, resourceType, resourceName: '*' }))
+    await ask(apis.createAcls, 3, { creations })
+    for (const nodeId of [2, 3]) await cluster.node(nodeId).engine.catchUp()
+    const ann = { principal: 'User:ann' }
+    for (const groupId of groups) {
+      assert.equal(await commit(groupId, ann), 'NONE')
+      assert.equal(await commit(groupId, { ...ann, clientHost: '/192.0.2.2' }), 'GROUP_AUTHORIZATION_FAILED')
+      assert.equal(await commit(groupId, { principal: 'User:bob' }), 'GROUP_AUTHORIZATION_FAILED')
+    }
+    assert.deepEqual(new Set((await produce(cluster, 1, 'x', ann)).errors), new Set(['TOPIC_AUTHORIZATION_FAILED']))
+  })
+
+  it('a node that cannot be reached is an error, not a shorter list', async t => {
+    cluster.refusesCalls = true
+    t.after(() => (cluster.refusesCalls = false))
+    assert.equal(errorIn(await ask(apis.listGroups, 5, {})), 'COORDINATOR_NOT_AVAILABLE')
+    const described = await ask(apis.describeGroups, 5, { groups })
+    assert.deepEqual(new Set(described.groups.map(errorIn)), new Set(['NONE', 'NOT_COORDINATOR']))
+    const { results } = await ask(apis.describeLogDirs, 4, { topics: null })
+    assert.deepEqual(results.map(errorIn), ['NONE', 'KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'])
+  })
+
+  it('the broker has the configs of the node that is asked; it takes neither configs nor replicas', async () => {
+    const resource = { resourceType: 4, resourceName: `${sharedBrokerId}` }
+    const described = await ask(apis.describeConfigs, 4, {
+      resources: [{ ...resource, configurationKeys: ['node.id'] }],
+    })
+    assert.equal(described.results[0]?.configs[0]?.value, '1')
+    const configs = [{ name: 'max.connections', configOperation: 0, value: '9' }]
+    const altered = await ask(apis.incrementalAlterConfigs, 1, {
+      resources: [{ ...resource, configs }],
+      validateOnly: false,
+    })
+    assert.match(altered.responses[0]?.errorMessage ?? '', /stands for all brokers.*default of all brokers/)
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas: [sharedBrokerId] }] }]
+    const moved = await ask(apis.alterPartitionReassignments, 0, { timeoutMs: 1000, topics })
+    assert.match(moved.responses[0]?.partitions[0]?.errorMessage ?? '', /use the ids of the nodes: 1, 2, 3/)
+  })
+
+  it('share consumers are refused, and so is an envelope from a client', async () => {
+    const { apiKeys } = await ask(apis.apiVersions, 2, {})
+    const missing = handlers.filter(({ api }) => !apiKeys.some(({ apiKey }) => apiKey === api.key))
+    assert.deepEqual(
+      missing.map(({ api }) => api.name),
+      ['ShareFetch', 'ShareAcknowledge'],
+    )
+    const beat = await ask(apis.shareGroupHeartbeat, 1, { groupId: 'q', memberId: 'm', memberEpoch: 0 })
+    assert.equal(errorIn(beat), 'UNSUPPORTED_VERSION')
+    const envelope = { connection: 1, principal: 'User:admin', alias: null, clientHost: '', request: null }
+    await assert.rejects(ask(envelopeApi, 0, envelope, { principal: 'User:bob' }), ProtocolError)
+  })
+
+  it('a node that is cut off closes the connection, but still says what it knows', async () => {
+    cluster.silent.add(1)
+    await cluster.until('its lease is long over', () => cluster.node(1).engine.leaselessMs > 2000)
+    await assert.rejects(produce(cluster, 1, 'x', admin), /cut off/)
+    assert.equal((await ask(apis.metadata, 12, { topics: [] })).brokers.length, 1)
+  })
+})

@@ -1,0 +1,58 @@
+/** Planted bugs of forwarded batches. */
+const queue = 'src/broker/relay/append-queue.ts'
+const forwarded = 'src/broker/relay/forwarded-appends.ts'
+const withFaults = { scenario: 'nodes-forwarding', seedsMax: 20 }
+const withMoves = { scenario: 'nodes-planned-moves', seedsMax: 6 }
+
+export const forwardingMutants = [
+  {
+    ...withFaults,
+    name: 'a relay sends a batch again after it got no response',
+    kinds: ['sent again by a broker'],
+    edits: [{ file: forwarded, find: 'response === null ? noResponse : unreachable', replace: 'unreachable' }],
+  },
+  {
+    ...withFaults,
+    name: 'a batch that a former leader had appended is sent again',
+    kinds: ['sent again by a broker'],
+    edits: [
+      {
+        file: 'src/engine/partition/appends.ts',
+        find: 'result.isDefinite && comesAgain(result.error)',
+        replace: 'comesAgain(result.error)',
+      },
+    ],
+  },
+  {
+    ...withMoves,
+    name: 'new batches go to the new leader while earlier ones are at the former',
+    kinds: ['out of order', 'produce error'],
+    edits: [{ file: queue, find: 'if (round !== null && round.underWay > 0) return null', replace: '' }],
+  },
+  {
+    ...withMoves,
+    name: 'a new batch overtakes those that wait for the next round',
+    kinds: ['out of order'],
+    edits: [
+      { file: queue, find: 'this.#waiting.length === 0 ? this.#openRound() : null', replace: 'this.#openRound()' },
+    ],
+  },
+  {
+    ...withMoves,
+    name: "a batch is forwarded with the former leader's time stamp",
+    kinds: ['produce error'],
+    edits: [{ file: queue, find: 'if (entry.refusal !== null) entry.batch.restore()', replace: '' }],
+  },
+  {
+    ...withMoves,
+    name: 'a leader drops the batches with acks=0 that it holds during a move',
+    kinds: ['out of order', 'stuck client'],
+    edits: [{ file: forwarded, find: 'given.acks === 0 ?', replace: 'false ?' }],
+  },
+  {
+    ...withMoves,
+    name: "a transactional batch is refused when its leader moves during the coordinator's check",
+    kinds: ['produce error'],
+    edits: [{ file: 'src/broker/records/transactional-appends.ts', find: 'passing.has(error)', replace: 'false' }],
+  },
+]

@@ -1,0 +1,101 @@
+/** Clients that do not talk to the leader: their batches are forwarded, or all their requests go to one address. */
+import type { NodeId } from '../../../base/ids.ts'
+import { anyFault } from '../faults.ts'
+import { disklessTopic, type Load, replicatedTopic } from '../relay/traffic.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { breakConnection, rotatingTopic, withRelayTraffic } from './zones.ts'
+
+const loadOf = (run: NodesRun, isCalm: boolean): Load => ({
+  topics: { [replicatedTopic]: 2, [rotatingTopic]: 1, ...(run.bucket === null ? {} : { [disklessTopic]: 1 }) },
+  batchBytes: [0, 20, 1500],
+  pauseMs: run.prng.pick([30, 80]),
+  rackZone: null,
+  ignoresLeaders: true,
+  isCalm,
+})
+
+/** How often leaders have changed, coordinators among them. */
+function leaderChanges({ metadata }: NodesRun): number {
+  const partitions = [...(metadata?.topics.values() ?? [])].flatMap(topic => topic.partitions)
+  return partitions.reduce((sum, { leaderEpoch }) => sum + leaderEpoch, 0)
+}
+
+/** Of any topic, by an election or a reassignment. It may overtake the move before it. */
+function moveLeader(run: NodesRun): void {
+  const { prng } = run
+  const engine = run.engines.length === 0 ? undefined : prng.pick(run.engines)
+  const topic = engine && prng.pick(engine.topics())
+  if (engine === undefined || topic === undefined) return
+  const { index: partition, replicas } = prng.pick(topic.partitions)
+  const shuffled = run.shuffledNodeIds().slice(0, replicas.length) as NodeId[]
+  const moving =
+    prng.chance(0.7) || topic.settings.flush === 'store'
+      ? engine.electLeaders(topic.id, [{ partition, leader: prng.pick(replicas) }])
+      : engine.reassign(topic.id, [{ partition, replicas: shuffled.slice(0, 3) }])
+  // Its node may stop meanwhile.
+  moving.catch(() => {})
+}
+
+function countForwarded(run: NodesRun): void {
+  for (const { life } of run.machines.values())
+    run.count('batches forwarded', life?.broker?.relay?.forwardedBatches ?? 0)
+}
+
+export function plannedMoves(count: number): NodesScenario['run'] {
+  return run =>
+    withRelayTraffic(run, loadOf(run, true), async () => {
+      const before = leaderChanges(run)
+      while (leaderChanges(run) - before < count && !run.isBroken) {
+        moveLeader(run)
+        await run.pass(100 * run.prng.float())
+      }
+      run.count('planned moves', leaderChanges(run) - before)
+      countForwarded(run)
+    })
+}
+
+async function moveLeaders(run: NodesRun): Promise<void> {
+  for (let left = 10; left > 0; left--) {
+    moveLeader(run)
+    await run.pass(50 * run.prng.float())
+  }
+}
+
+function troubles(run: NodesRun): Promise<void> {
+  return withRelayTraffic(run, loadOf(run, false), async () => {
+    for (let left = run.prng.between(3, 7); left > 0 && !run.isBroken; left--) {
+      await run.pass(1000 * run.prng.float())
+      countForwarded(run)
+      await run.prng.pick([anyFault, anyFault, breakConnection, moveLeaders])(run)
+    }
+  })
+}
+
+const common = { isUnhurried: true, storeShare: 0.3, fiveShare: 0.3 }
+
+export const forwardingScenarios: readonly NodesScenario[] = [
+  {
+    ...common,
+    name: 'nodes-planned-moves',
+    title: 'leaders and coordinators move all the time: no producer gets an error, whichever node it sends to',
+    hasTransactions: true,
+    isCalm: true,
+    run: plannedMoves(100),
+  },
+  {
+    ...common,
+    name: 'nodes-forwarding',
+    title: 'forwarded batches keep their order, and no broker writes one twice, while nodes and connections fail',
+    hasOwnClients: true,
+    run: troubles,
+  },
+  {
+    ...common,
+    name: 'nodes-one-address',
+    title: 'the same with all features, whose clients see one broker and reach any node',
+    hasEverything: true,
+    hasOneAddress: true,
+    transactionTimeoutMs: 4000,
+    run: troubles,
+  },
+]
