@@ -3,6 +3,7 @@
 #     docker compose -f deploy/compose-cluster.yaml up
 #
 # Clients on this machine connect to localhost:9092, 9093 or 9094. Other services in this file connect to tidelog-1:19092.
+# localhost:9095 is one port for the whole cluster, while tidelog-1 runs ("One address" in docs/cluster.md).
 x-node: &node
   image: tidelog
   # The image is in no registry: tidelog-1 builds it.
@@ -15,21 +16,21 @@ x-node: &node
 x-settings: &settings
   TIDELOG_INSECURE_LISTEN: "true"
   TIDELOG_PEERS: 1@tidelog-1:29093,2@tidelog-2:29093,3@tidelog-3:29093
-  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT,SHARED:PLAINTEXT
 services:
   tidelog-1:
     <<: *node
     # Only here, because parallel builds of one tag fail with "already exists".
     build: ..
     pull_policy: build
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9095:9095", "127.0.0.1:8080:8080"]
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 1
       # The console may read records and change things without a login: its port is published on this machine only.
       TIDELOG_HTTP_WRITES: any
-      KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092
+      KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092,SHARED://localhost:9095
     volumes: ["data-1:/var/lib/tidelog"]
   tidelog-2:
     <<: *node
@@ -37,8 +38,8 @@ services:
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 2
-      KAFKA_LISTENERS: OUTSIDE://:9093,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092
+      KAFKA_LISTENERS: OUTSIDE://:9093,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092,SHARED://localhost:9095
     volumes: ["data-2:/var/lib/tidelog"]
   tidelog-3:
     <<: *node
@@ -46,8 +47,8 @@ services:
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 3
-      KAFKA_LISTENERS: OUTSIDE://:9094,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9094,INSIDE://tidelog-3:19092
+      KAFKA_LISTENERS: OUTSIDE://:9094,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9094,INSIDE://tidelog-3:19092,SHARED://localhost:9095
     volumes: ["data-3:/var/lib/tidelog"]
 volumes:
   data-1:

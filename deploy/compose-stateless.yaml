@@ -3,6 +3,7 @@
 #     docker compose -f deploy/compose-stateless.yaml up
 #
 # Clients on this machine connect to localhost:9092, 9093 or 9094. Other services in this file connect to tidelog-1:19092.
+# localhost:9095 is one port for the whole cluster, while tidelog-1 runs ("One address" in docs/cluster.md).
 # Only the store has a volume. Remove the nodes with their disks, start new ones, and every record is still there:
 #
 #     docker compose -f deploy/compose-stateless.yaml rm --stop --force --volumes tidelog-1 tidelog-2 tidelog-3
@@ -24,7 +25,7 @@ x-settings: &settings
   AWS_SECRET_ACCESS_KEY: &secret only-for-this-example
   TIDELOG_INSECURE_LISTEN: "true"
   TIDELOG_PEERS: 1@tidelog-1:29093,2@tidelog-2:29093,3@tidelog-3:29093
-  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT,SHARED:PLAINTEXT
 services:
   store:
     image: versity/versitygw:v1.8.0
@@ -39,29 +40,29 @@ services:
     # Only here, because parallel builds of one tag fail with "already exists".
     build: ..
     pull_policy: build
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9095:9095", "127.0.0.1:8080:8080"]
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 1
       # The console may read records and change things without a login: its port is published on this machine only.
       TIDELOG_HTTP_WRITES: any
-      KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092
+      KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092,SHARED://localhost:9095
   tidelog-2:
     <<: *node
     ports: ["127.0.0.1:9093:9093"]
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 2
-      KAFKA_LISTENERS: OUTSIDE://:9093,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092
+      KAFKA_LISTENERS: OUTSIDE://:9093,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092,SHARED://localhost:9095
   tidelog-3:
     <<: *node
     ports: ["127.0.0.1:9094:9094"]
     environment:
       <<: *settings
       TIDELOG_NODE_ID: 3
-      KAFKA_LISTENERS: OUTSIDE://:9094,INSIDE://:19092
-      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9094,INSIDE://tidelog-3:19092
+      KAFKA_LISTENERS: OUTSIDE://:9094,INSIDE://:19092,SHARED://:9095
+      KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9094,INSIDE://tidelog-3:19092,SHARED://localhost:9095
 volumes:
   store:

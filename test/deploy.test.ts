@@ -58,6 +58,7 @@ describe('files for running a broker', () => {
           [
             { host: 'localhost', port: Number(published) },
             { host: name, port: 19_092 },
+            ...(services.length > 1 ? [{ host: 'localhost', port: 9095 }] : []),
           ],
         )
         assert.equal(cluster?.nodes.length ?? 1, services.length)
@@ -82,6 +83,27 @@ describe('files for running a broker', () => {
       assert.equal(nodeId?.nodeId, index)
       assert.equal(cluster?.nodes.length, 3)
       assert.deepEqual(advertise, { host: `tidelog-${index}.tidelog-nodes.orders.svc.cluster.local`, port: 9092 })
+    }
+  })
+
+  it('Kubernetes has a listener for kubectl port-forward, as closed as the first', () => {
+    for (const file of ['tidelog.yaml', 'stateless.yaml']) {
+      const environment = environmentOf(readManifest(`deploy/kubernetes/${file}`), 'orders', 1)
+      const { listeners } = settingsInImage({ ...environment, TIDELOG_STORE: 's3://bucket?region=eu-west-1' })
+      assert.deepEqual(
+        listeners?.map(({ protocol, host, port, advertise }) => [
+          protocol,
+          host,
+          port,
+          advertise?.host,
+          advertise?.port,
+        ]),
+        [
+          ['SASL_SSL', '0.0.0.0', 9092, 'tidelog-1.tidelog-nodes.orders.svc.cluster.local', 9092],
+          ['SASL_SSL', 'localhost', 9094, 'localhost', 9094],
+        ],
+      )
+      assert.match(read('kubernetes', file), /tidelog certs node .* localhost /)
     }
   })
 

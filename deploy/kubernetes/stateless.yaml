@@ -2,7 +2,7 @@
 # alternative to tidelog.yaml, for Kubernetes 1.28 or later. Name your image at `image:` and your bucket at TIDELOG_STORE below. The file
 # `credentials` has the bucket's keys, in the format of ~/.aws/credentials.
 #
-#     tidelog certs node tidelog tidelog.streaming tidelog.streaming.svc tidelog.streaming.svc.cluster.local \
+#     tidelog certs node tidelog tidelog.streaming tidelog.streaming.svc tidelog.streaming.svc.cluster.local localhost \
 #       tidelog-0.tidelog-nodes tidelog-0.tidelog-nodes.streaming.svc.cluster.local \
 #       tidelog-1.tidelog-nodes tidelog-1.tidelog-nodes.streaming.svc.cluster.local \
 #       tidelog-2.tidelog-nodes tidelog-2.tidelog-nodes.streaming.svc.cluster.local \
@@ -14,7 +14,8 @@
 #     kubectl -n streaming apply -f deploy/kubernetes/stateless.yaml
 #
 # Clients connect to tidelog.streaming.svc.cluster.local:9092 with security.protocol=SASL_SSL, and trust certs/authority.pem. The
-# password of admin is in the secret, under first-user.
+# password of admin is in the secret, under first-user. Outside Kubernetes, run `kubectl -n streaming port-forward svc/tidelog 9094 8080`
+# and connect to localhost:9094 with the same settings ("One address" in docs/cluster.md).
 #
 # The certificate names twelve pods. The first three found the cluster, and further ones join it.
 apiVersion: v1
@@ -26,6 +27,8 @@ spec:
   selector: { app: tidelog }
   ports:
     - { name: kafka, port: 9092 }
+    # Only for kubectl port-forward: the pods listen for it on loopback.
+    - { name: forwarded, port: 9094 }
     - { name: http, port: 8080 }
 ---
 # Gives each pod a DNS name. Nodes must find each other before they are ready.
@@ -111,9 +114,14 @@ spec:
             # For the pods that TIDELOG_PEERS does not name.
             - name: TIDELOG_JOIN
               value: tidelog-0.tidelog-nodes:9093,tidelog-1.tidelog-nodes:9093,tidelog-2.tidelog-nodes:9093
-            # The full name, because the short one resolves only in this namespace.
-            - name: TIDELOG_ADVERTISE
-              value: $(POD_NAME).tidelog-nodes.$(SERVICE_DOMAIN):9092
+            - name: KAFKA_LISTENERS
+              value: SASL_SSL://:9092,FORWARDED://localhost:9094
+            - name: KAFKA_LISTENER_SECURITY_PROTOCOL_MAP
+              value: FORWARDED:SASL_SSL
+            # The full name, because the short one resolves only in this namespace. All pods advertise the second address, so any one
+            # serves the whole cluster there.
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: SASL_SSL://$(POD_NAME).tidelog-nodes.$(SERVICE_DOMAIN):9092,FORWARDED://localhost:9094
             - name: TIDELOG_CLUSTER_SECRET_FILE
               value: /etc/tidelog/secrets/cluster-secret
             - name: TIDELOG_FIRST_USER_FILE
@@ -129,6 +137,7 @@ spec:
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: peers, containerPort: 9093 }
+            - { name: forwarded, containerPort: 9094 }
             - { name: http, containerPort: 8080 }
           # A node that starts waits for the other nodes and for the bucket.
           startupProbe:

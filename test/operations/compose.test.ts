@@ -45,6 +45,12 @@ describe('containers', { skip: withoutPrivateNetworks() }, () => {
       await docker.start()
       const read = await mustRunOn(application, shell(), `tidelog consume tides -b ${inside[0]} 2>/dev/null`)
       assert.deepEqual(read.match(/key-\d+$/gm)?.sort(), records)
+      if (names.length === 1) return
+
+      assert.deepEqual(await docker.agent.call('brokers', { brokers: ['localhost:9095'] }), ['localhost:9095'])
+      const type = (line: string) => mustRunOn(network.gateway, shell(), `${line} -b localhost:9095`)
+      assert.deepEqual((await type('tidelog consume tides')).match(/key-\d+$/gm)?.sort(), records)
+      assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
     })
   }
 

@@ -31,7 +31,7 @@ async function deploy(cleanups: AsyncDisposableStack) {
   const env = { TIDELOG_BROKERS: `${service}:9092`, TIDELOG_CLIENT_CONFIG: '/client/admin.properties' }
   const shell = { uid: 1000, env, mounts: [...installed(packageDir, '/usr'), ...readOnly(files, '/client')] }
   const type = (line: string) => mustRunOn(shop, shell, line)
-  return { kubernetes, namespace, service, login, firstUser, client: new Agent(shop), type }
+  return { kubernetes, namespace, service, login, firstUser, client: new Agent(shop), type, network, shell }
 }
 
 describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWithout('openssl') }, () => {
@@ -75,6 +75,29 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
       /SASLAuthenticationError/,
     )
     assert.equal(await client.call('get', `https://${service}:8080/metrics`, login.ssl), 401)
+  })
+
+  it('serves the whole cluster through kubectl port-forward, and only with a password', async () => {
+    const { kubernetes, network, login, shell } = deployed
+    const laptop = await network.addHost('laptop')
+    // Outside Kubernetes, the names of the pods do not resolve.
+    writeFileSync(join(laptop.namesDir, 'hosts'), '127.0.0.1 localhost\n')
+    await kubernetes.portForward(laptop, 'tidelog', 9094)
+    const agent = new Agent(laptop)
+    const config = { brokers: ['localhost:9094'], retry: { retries: 0 } }
+    assert.deepEqual(await agent.call('brokers', { ...config, ...login }), ['localhost:9094'])
+    await assert.rejects(agent.call('brokers', { ...config, ssl: login.ssl }), /Closed connection|ECONNRESET|SASL/)
+    const forwarded = { ...shell, env: { ...shell.env, TIDELOG_BROKERS: 'localhost:9094' } }
+    const type = (line: string, input = '') => mustRunOn(laptop, forwarded, line, input)
+    const keys = Array.from({ length: 30 }, (_, index) => `key-${index}`).sort()
+    await type(
+      'tidelog topic create tides --partitions 6 && tidelog produce tides -K :',
+      keys.map(key => `${key}:${key}\n`).join(''),
+    )
+    assert.deepEqual((await type('tidelog consume tides --group harbour -n 30')).match(/key-\d+$/gm)?.sort(), keys)
+    assert.match(await type('tidelog cluster health 2>&1 || true'), /forward port 8080 too/)
+    await kubernetes.portForward(laptop, 'tidelog', 8080)
+    assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
   })
 
   it('takes a rolling restart while a client in another namespace writes and reads, and loses no record', async test => {

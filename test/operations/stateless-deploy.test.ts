@@ -60,6 +60,10 @@ describe('without volumes', { skip: withoutPrivateNetworks() || skipWithoutS3 ||
       await docker.remove()
       await docker.start()
     })
+    assert.equal(
+      await shellOn(network.gateway)('tidelog consume tides -b localhost:9095 2>/dev/null'),
+      'one\ntwo\nthree\n',
+    )
   })
 
   it('deploy/kubernetes/stateless.yaml loses nothing when all pods are lost', async () => {

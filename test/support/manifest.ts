@@ -55,7 +55,12 @@ interface StatefulSet extends Named {
 }
 
 interface Service extends Named {
-  readonly spec: { readonly selector: Texts; readonly clusterIP?: string; readonly publishNotReadyAddresses?: boolean }
+  readonly spec: {
+    readonly selector: Texts
+    readonly ports: readonly { readonly port: number }[]
+    readonly clusterIP?: string
+    readonly publishNotReadyAddresses?: boolean
+  }
 }
 
 export interface Manifest {

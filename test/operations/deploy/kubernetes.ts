@@ -98,6 +98,22 @@ export class Kubernetes {
     for (const [ordinal] of lost) await this.#awaitReady(ordinal)
   }
 
+  /** `kubectl port-forward svc/NAME PORT` on `from`. It leads to the loopback interface of one pod. */
+  async portForward(from: Host, service: string, port: number): Promise<void> {
+    const { spec } = this.#options.manifest.services.find(({ metadata }) => metadata.name === service) ?? assert.fail()
+    assert.ok(
+      spec.ports.some(each => each.port === port),
+      `the service ${service} has no port ${port}`,
+    )
+    const { host } = this.#pod(1)
+    const [local, tunnel] = [
+      { host: '127.0.0.1', port },
+      { host: host.address, port: port + 20_000 },
+    ]
+    await new Agent(host).call('forward', tunnel, local)
+    await new Agent(from).call('forward', local, tunnel)
+  }
+
   /** `kubectl delete pvc`. */
   deleteClaim(name: string): void {
     assert.ok(this.#volumeClaims.delete(name), `there is no claim ${name}`)
