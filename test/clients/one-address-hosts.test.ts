@@ -1,11 +1,18 @@
 /** Three nodes on hosts of their own, behind an address that forwards only the Kafka port. The tests build on each other. */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { listNodesApi } from '../../src/broker/internal/list-nodes.ts'
+import { withBroker } from '../../src/cli/client/broker-ask.ts'
+import { addressText } from '../../src/platform/sockets/address.ts'
 import { TcpBalancer } from '../../src/platform/sockets/tcp-balancer.ts'
-import { Cli } from '../support/cli.ts'
+import { Cli, Command } from '../support/cli.ts'
+import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../support/tidelog.ts'
+import { skipWithout } from '../support/tools.ts'
 import { eventually } from '../support/waiting.ts'
 
 const ids = [1, 2, 3]
@@ -77,5 +84,36 @@ describe('nodes on several hosts behind one address', {
     await eventually(60_000, 'an error in each log', () => [...nodes.values()].every(isLogged))
     await start(3)
     await cli.text(['cluster', 'health', '--wait', '1m'])
+  })
+
+  it('are all reached through the haproxy configuration of the manual', { skip: skipWithout('haproxy') }, async () => {
+    const [, example = ''] = /```haproxy\n([^`]+)```/.exec(readFileSync(join(root, 'docs/cluster.md'), 'utf8')) ?? []
+    const front = { host: '127.0.0.1', port: await steadyPort() }
+    const config = example
+      .replace('bind :9092', `bind ${addressText(front)}`)
+      .replace('port 8080', `port ${httpPort}`)
+      .replaceAll(/([abc])\.example:9092/g, (_, name) => `${hostOf('abc'.indexOf(name) + 1)}:${port}`)
+    writeFileSync(join(dir, 'haproxy.cfg'), `global\n  maxconn 200\n${config}`)
+    const haproxy = cleanups.adopt(
+      new Command(spawn('haproxy', ['-db', '-f', join(dir, 'haproxy.cfg')])),
+      ({ child }) => void child.kill(),
+    )
+    await nodes.get(3)?.stop()
+    await eventually(60_000, 'a failed check', () => /kafka\/c is DOWN/.test(haproxy.stderr))
+    await start(3)
+    await eventually(60_000, 'a passed check', () => /kafka\/c is UP, reason: Layer7/.test(haproxy.stderr))
+    const met = new Set<number>()
+    await eventually(60_000, 'all nodes', async () => {
+      return met.add((await withBroker(front, broker => broker.ask(listNodesApi, 0, {}))).nodeId).size === 3
+    })
+  })
+
+  it('say so when the majority is lost, and plan the recovery', async () => {
+    await cli.text(['cluster', 'health', '--wait', '1m'])
+    await Promise.all([1, 2].map(id => nodes.get(id)?.kill()))
+    const says = (words: string, text: RegExp) =>
+      eventually(120_000, `${text}`, async () => text.test((await cli.run(words.split(' '))).stdout))
+    await says('cluster health', /^failing +3 nodes.*\n- no majority/)
+    await says('cluster recover', /^Surviving: node 3\./)
   })
 })
