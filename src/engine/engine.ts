@@ -439,8 +439,8 @@ export class Engine implements Storage, AsyncDisposable {
     return this.node.isLeased
   }
 
-  get leaselessMs(): number {
-    return this.node.leaselessMs
+  get isCutOff(): boolean {
+    return this.node.isCutOff
   }
 
   async catchUp(): Promise<boolean> {

@@ -45,6 +45,10 @@ import { livesInStore, StoredMetadata } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 
+/** A lease lapses while a new controller is elected, and on a cluster that is short of CPU time. */
+const electionMsMax = 2000
+const slownessMsMax = 10_000
+
 export class Node implements NodeView {
   readonly ports: NodePorts
   readonly settings: NodeSettings
@@ -196,8 +200,15 @@ export class Node implements NodeView {
     return chain !== null && this.ports.clock.monotonicMs() < chain.leaseUntilMs
   }
 
-  get leaselessMs(): number {
-    return Math.max(this.ports.clock.monotonicMs() - (this.chain?.leaseUntilMs ?? Number.NEGATIVE_INFINITY), 0)
+  /** A node that is dead, stopped or long silent has lost its connection. One that is only slow has not. */
+  get hasAllPeers(): boolean {
+    const connected = new Set(this.#peers.connected)
+    return this.others.every(nodeId => connected.has(nodeId))
+  }
+
+  get isCutOff(): boolean {
+    const leaselessMs = this.ports.clock.monotonicMs() - (this.chain?.leaseUntilMs ?? Number.NEGATIVE_INFINITY)
+    return leaselessMs >= electionMsMax && (leaselessMs >= slownessMsMax || !this.hasAllPeers)
   }
 
   get isRegistered(): boolean {

@@ -5,9 +5,12 @@ import type { NodeId } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
+import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
+import { type BatchHeader, readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import { handlers } from '../broker.ts'
+import { machineClock } from '../testing/engine-broker.ts'
 import { EngineCluster, type EngineClusterOptions } from '../testing/engine-cluster.ts'
 import { type Asker, batchOf, errorIn } from '../testing/test-broker.ts'
 import { envelopeApi } from './messages.ts'
@@ -67,6 +70,33 @@ describe('a broker that does not lead a partition', () => {
     const response = await produce(mixed, 1, 'x')
     assert.deepEqual(response.errors, refused)
     assert.equal(response.responses[0]?.partitionResponses[1]?.currentLeader.leaderId, 2)
+  })
+
+  it('waits for a replica that is only slow, and refuses at once when one is gone', async () => {
+    await using cluster = await EngineCluster.start(3, { hostOf })
+    const { engine } = cluster.node(1)
+    const configs = new Map([['min.insync.replicas', '3']])
+    const assignments = all.map(() => [1, 2, 3] as NodeId[])
+    await engine.createTopic({ name: 't', partitions: 3, replicationFactor: 3, assignments, configs })
+    const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+    const append = async () => {
+      const bytes = batchOf(['x'])
+      return partition.append({ header: readBatchHeaderOfRope(bytes) as BatchHeader, bytes }, -1)
+    }
+    const isResent = async () => {
+      let outcome = await append()
+      while (outcome.error !== 'NOT_ENOUGH_REPLICAS') outcome = await sleep(machineClock, 20).then(append)
+      return outcome.mayResend === true
+    }
+    const slow = [1, 2, 3].find(id => id !== 1 && id !== engine.quorum().leaderId) as number
+    cluster.silent.add(slow)
+    await cluster.until('the slow node counts as down', () => engine.nodes().some(node => !node.isUp))
+    assert.equal(await isResent(), true)
+    const producing = produce(cluster, 1, 'x')
+    cluster.silent.clear()
+    assert.deepEqual((await producing).errors, ['NONE', 'NONE', 'NONE'])
+    await cluster.stop(slow)
+    assert.equal(await isResent(), false)
   })
 
   it('keeps the batch while it has no connection to the leader', async t => {
@@ -224,7 +254,8 @@ describe('behind one address', () => {
 
   it('a node that is cut off closes the connection, but still says what it knows', async () => {
     cluster.silent.add(1)
-    await cluster.until('its lease is long over', () => cluster.node(1).engine.leaselessMs > 2000)
+    cluster.node(1).engine.node.losePeer(2 as NodeId)
+    await cluster.until('its lease is long over', () => cluster.node(1).engine.isCutOff)
     await assert.rejects(produce(cluster, 1, 'x', admin), /cut off/)
     assert.equal((await ask(apis.metadata, 12, { topics: [] })).brokers.length, 1)
   })

@@ -39,8 +39,6 @@ export interface RelayParts {
 const clientsMax = 10_000
 const clientCharsMax = 512
 const tellAgainMs = 10_000
-/** A lease also lapses while a new controller is elected, which takes less. */
-const leaselessMsMax = 2000
 /** The controller takes less to notice a dead node. */
 const unreachableMsMax = 5000
 /** How long a node that is cut off still answers a connection's other requests: the command line asks it what is wrong. */
@@ -71,7 +69,7 @@ export class Relay implements Relaying {
     const { storage, clock, readHere, serve } = parts
     const calls = () => this.#calls
     const nextId = () => this.#nextId()
-    const mayWait = () => !this.#isClosed && (storage.leaselessMs ?? 0) < leaselessMsMax
+    const mayWait = () => !this.#isClosed && storage.isCutOff !== true
     this.#appends = new ForwardedAppends({ storage, clock, calls, nextRoundId: nextId, mayWait })
     this.#envelopes = new Envelopes(calls, nextId)
     const receive = handler({
@@ -122,8 +120,7 @@ export class Relay implements Relaying {
   /** A client of a shared listener reaches another node only on a new connection. */
   #closeIfCutOff(route: Route, { connection }: RequestContext): void {
     const { storage, clock } = this.#parts
-    const isCutOff =
-      (storage.leaselessMs ?? 0) >= leaselessMsMax || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
+    const isCutOff = storage.isCutOff === true || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
     if (!isCutOff) return void this.#cutOffSinceMs.delete(connection)
     const sinceMs = this.#cutOffSinceMs.get(connection) ?? clock.monotonicMs()
     this.#cutOffSinceMs.set(connection, sinceMs)

@@ -43,8 +43,8 @@ export interface Storage {
   readonly incarnation: number
   /** Whether this node may act as a leader at this moment: nobody can have taken over from it. Always true for a node by itself. */
   readonly isLeased: boolean
-  /** For how long it has not; 0 with a lease. Left out where there are no leases. */
-  readonly leaselessMs?: number
+  /** It has had no lease for longer than an election or a busy moment explains. Left out where there are no leases. */
+  readonly isCutOff?: boolean
   /** The time that the cluster goes by, and which nodes' clocks are wrong. A standalone node has none. */
   readonly clusterClock?: ClusterClock | null
   /** The members of the cluster, alive or not, in order of id; this one is among them. A list is never changed afterwards. */

@@ -77,7 +77,7 @@ export class PartitionAppends {
   /** Another node leads, or has led. */
   leaderChanged(): void {
     this.#admission.leaderChanged()
-    if (!this.#state.isReady) this.#admission.refuseAll({ ...notLeader, mayResend: true }, false)
+    if (!this.#state.isReady) this.#admission.refuseAll(this.#unwritten(notLeader), false)
   }
 
   /** The topic has other settings: waiting batches are checked again. */
@@ -107,14 +107,19 @@ export class PartitionAppends {
     if (acks !== -1) return null
     const copies = this.#state.last?.replicas.length ?? 0
     const wanted = this.#state.record?.config.replicas ?? 0
-    const minInsyncReplicas = unmetMinInsync(
-      this.#state.parts.settings(),
-      { wanted, open: copies },
-      membersOf(this.#state.node),
-    )
+    const members = membersOf(this.#state.node)
+    const minInsyncReplicas = unmetMinInsync(this.#state.parts.settings(), { wanted, open: copies }, members)
     if (minInsyncReplicas === null) return null
     const there = copies === 1 ? 'there is one replica' : `there are ${copies} replicas`
-    return refuse('NOT_ENOUGH_REPLICAS', `min.insync.replicas is ${minInsyncReplicas} and ${there}`)
+    const refusal = refuse('NOT_ENOUGH_REPLICAS', `min.insync.replicas is ${minInsyncReplicas} and ${there}`)
+    return minInsyncReplicas <= Math.min(wanted, members.all) ? this.#unwritten(refusal) : refusal
+  }
+
+  /** Marks the refusal of a batch that is not in the log if its cause should pass. Replicas whose nodes are all connected are only slow. */
+  #unwritten(refusal: Refused): Refused {
+    const { error } = refusal
+    const isSlow = refusal === slowReplicas || (error === 'NOT_ENOUGH_REPLICAS' && this.#state.node.hasAllPeers)
+    return isSlow || error === 'NOT_LEADER_OR_FOLLOWER' ? { ...refusal, mayResend: true } : refusal
   }
 
   #take(batch: Batch, acks: Acks, resolve: (outcome: AppendOutcome) => void): void {
@@ -184,10 +189,7 @@ export class PartitionAppends {
     if (result.ok) return this.#accepted(result.base, appendTimeMs)
     if (this.#state.isClosed) return gone
     const refusal = refusalOf(result.error)
-    if (result.isDefinite && comesAgain(result.error)) {
-      const passes = result.error === 'NOT_LEADER_OR_FOLLOWER' || result.error === 'THROTTLED'
-      return this.#admission.miss(batch, passes ? { ...refusal, mayResend: true } : refusal)
-    }
+    if (result.isDefinite && comesAgain(result.error)) return this.#admission.miss(batch, this.#unwritten(refusal))
     batch.place?.refused(refusal)
     return refusal
   }

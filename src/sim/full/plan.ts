@@ -25,7 +25,7 @@ export interface Wishes {
   readonly hasZones?: boolean
   /** All nodes advertise one address, and each request there may reach any of them. */
   readonly hasOneAddress?: boolean
-  /** Nothing fails, so no transactional producer may get a retriable error. */
+  /** Nothing fails, and the disks keep up: no transactional producer may get a retriable error. */
   readonly isCalm?: boolean
   /** There is a compacted topic, too. */
   readonly hasTable?: boolean
@@ -70,7 +70,14 @@ export interface Plan {
 }
 
 export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
-  const { hasTable = false, hasStrict = false, hasEverything = false, storeShare = 0, fiveShare = 0 } = wishes
+  const {
+    isCalm = false,
+    hasTable = false,
+    hasStrict = false,
+    hasEverything = false,
+    storeShare = 0,
+    fiveShare = 0,
+  } = wishes
   const hasStore = prng.chance(storeShare) || wishes.isStateless === true
   const roles = wishes.roles?.(prng) ?? null
   return {
@@ -84,12 +91,12 @@ export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
       ...sizesOf(drawTuning(prng), seed),
       ...(hasTable || hasEverything ? { compaction: drawCompaction(prng) } : {}),
       ...(hasStrict ? shortJournal : {}),
-      ...(hasEverything ? fewerCalls(prng) : {}),
+      ...(hasEverything || isCalm ? fewerCalls(prng) : {}),
       ...(hasStore ? { archive: drawArchive(prng) } : {}),
       ...wishes.tuning?.(prng),
     },
     // Short journals are written more than once: the slowest disks would not get through with what comes.
-    slowness: prng.pick(hasStrict || hasEverything ? [1, 1, 2, 5] : [1, 1, 5, 20]),
+    slowness: prng.pick(hasStrict || hasEverything || isCalm ? [1, 1, 2, 5] : [1, 1, 5, 20]),
     hasStore,
     scrub: hasEverything ? { bytesPerSecond: 1 << 30, intervalMs: 4000 } : null,
   }

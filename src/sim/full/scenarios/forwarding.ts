@@ -5,6 +5,8 @@ import { disklessTopic, type Load, replicatedTopic } from '../relay/traffic.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { breakConnection, rotatingTopic, withRelayTraffic } from './zones.ts'
 
+const movesPerRun = 100
+
 const loadOf = (run: NodesRun, isCalm: boolean): Load => ({
   topics: { [replicatedTopic]: 2, [rotatingTopic]: 1, ...(run.bucket === null ? {} : { [disklessTopic]: 1 }) },
   batchBytes: [0, 20, 1500],
@@ -36,22 +38,22 @@ function moveLeader(run: NodesRun): void {
   moving.catch(() => {})
 }
 
+/** By the processes that still run. */
 function countForwarded(run: NodesRun): void {
   for (const { life } of run.machines.values())
     run.count('batches forwarded', life?.broker?.relay?.forwardedBatches ?? 0)
 }
 
-export function plannedMoves(count: number): NodesScenario['run'] {
-  return run =>
-    withRelayTraffic(run, loadOf(run, true), async () => {
-      const before = leaderChanges(run)
-      while (leaderChanges(run) - before < count && !run.isBroken) {
-        moveLeader(run)
-        await run.pass(100 * run.prng.float())
-      }
-      run.count('planned moves', leaderChanges(run) - before)
-      countForwarded(run)
-    })
+function plannedMoves(run: NodesRun): Promise<void> {
+  return withRelayTraffic(run, loadOf(run, true), async () => {
+    const before = leaderChanges(run)
+    while (leaderChanges(run) - before < movesPerRun && !run.isBroken) {
+      moveLeader(run)
+      await run.pass(100 * run.prng.float())
+    }
+    run.count('planned moves', leaderChanges(run) - before)
+    countForwarded(run)
+  })
 }
 
 async function moveLeaders(run: NodesRun): Promise<void> {
@@ -65,9 +67,9 @@ function troubles(run: NodesRun): Promise<void> {
   return withRelayTraffic(run, loadOf(run, false), async () => {
     for (let left = run.prng.between(3, 7); left > 0 && !run.isBroken; left--) {
       await run.pass(1000 * run.prng.float())
-      countForwarded(run)
       await run.prng.pick([anyFault, anyFault, breakConnection, moveLeaders])(run)
     }
+    countForwarded(run)
   })
 }
 
@@ -80,7 +82,7 @@ export const forwardingScenarios: readonly NodesScenario[] = [
     title: 'leaders and coordinators move all the time: no producer gets an error, whichever node it sends to',
     hasTransactions: true,
     isCalm: true,
-    run: plannedMoves(100),
+    run: plannedMoves,
   },
   {
     ...common,
