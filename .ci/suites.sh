@@ -87,7 +87,7 @@ again() {
 # The Debian package of each program or header that tests need. A test skips itself without its tool, so a tool that cannot
 # be installed fails the run here.
 declare -A packages=(
-  [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2
+  [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2 [haproxy]=haproxy
   [/usr/include/stdlib.h]=libc6-dev [/usr/include/librdkafka/rdkafka.h]=librdkafka-dev [/usr/include/jansson.h]=libjansson-dev
 )
 
