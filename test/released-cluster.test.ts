@@ -3,11 +3,12 @@
  * with today's code. `test/released/write-cluster.ts` says what is in them.
  */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { type ClusterContents, clusterContentsOf, clusterIn } from './released/cluster-contents.ts'
-import { folderOf, releases, soonAfter } from './released/releases.ts'
+import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from './released/cluster-contents.ts'
+import { assertJobs } from './released/queues.ts'
+import { folderOf, releasesWith, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
 import { Cli } from './support/cli.ts'
 import type { Machines } from './support/machines.ts'
@@ -55,17 +56,22 @@ async function goOn(cluster: Machines): Promise<void> {
   await eventually(waitMs, 'health', isHealthy).catch(() => assert.fail(`asked with the release's password: ${health}`))
 }
 
-for (const release of releases.filter(each => existsSync(join(folderOf(each), 'cluster.json')))) {
+function recorded(release: string, sample: Sample) {
+  const path = join(folderOf(release), sample)
+  const { leftAtMs, contents } = JSON.parse(readFileSync(`${path}.json`, 'utf8')) as {
+    leftAtMs: number
+    contents: ClusterContents
+  }
+  const unpacked = (dir: string) => {
+    unpack(`${path}.tar.gz`, dir)
+    return clusterIn(dir, sample, soonAfter(leftAtMs))
+  }
+  return { contents, unpacked }
+}
+
+for (const release of releasesWith('cluster')) {
   describe(`a cluster of release ${release}`, () => {
-    const folder = folderOf(release)
-    const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8')) as {
-      leftAtMs: number
-      contents: ClusterContents
-    }
-    const unpacked = (dir: string) => {
-      unpack(join(folder, 'cluster.tar.gz'), dir)
-      return clusterIn(dir, soonAfter(leftAtMs))
-    }
+    const { contents, unpacked } = recorded(release, 'cluster')
 
     it('opens whole from its data directories, and goes on', async () => {
       await using dir = await tempDir()
@@ -111,4 +117,21 @@ for (const release of releases.filter(each => existsSync(join(folderOf(each), 'c
       await assertHolds(cluster, now => assert.deepEqual(stored(now), stored(contents)))
     })
   })
+}
+
+for (const [sample, title] of [
+  ['joined', 'a cluster with a joined node opens whole from its data directories'],
+  ['stateless', 'a stateless cluster comes back whole from its object store'],
+] as const) {
+  for (const release of releasesWith(sample)) {
+    it(`release ${release}: ${title}, and goes on`, async () => {
+      const { contents, unpacked } = recorded(release, sample)
+      await using dir = await tempDir()
+      await using cluster = await unpacked(dir.path)
+      await cluster.startAll()
+      await assertHolds(cluster, now => assert.deepEqual(now, contents))
+      await assertJobs(cluster.node(1).httpPort, { user: 'admin', password: 'low water' })
+      await goOn(cluster)
+    })
+  }
 }

@@ -10,6 +10,7 @@ import { openLog } from '../src/index.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { type Contents, contentsOf } from './released/contents.ts'
+import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
 import { KafkaClient } from './support/kafka-client.ts'
@@ -63,8 +64,9 @@ for (const release of releases)
     const folder = folderOf(release)
 
     for (const name of ['stopped', 'killed'] as const) {
+      const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, `${name}.json`), 'utf8')) as Left
+
       it(`opens whole where the release was ${name}, and goes on`, async () => {
-        const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, `${name}.json`), 'utf8')) as Left
         await using dir = await tempDir()
         unpack(join(folder, `${name}.tar.gz`), dir.path)
         const options = { dataDir: dir.path, textPort: 0, env: soonAfter(leftAtMs) }
@@ -79,6 +81,19 @@ for (const release of releases)
         await using tidelog = await Tidelog.start(options)
         assert.deepEqual(await contentsAt(tidelog.port), grown)
       })
+
+      if ('mail' in contents.groups)
+        it(`has each job of a queue in its state where the release was ${name}`, async () => {
+          await using dir = await tempDir()
+          unpack(join(folder, `${name}.tar.gz`), dir.path)
+          const startAfter = (atMs: number) => Tidelog.start({ dataDir: dir.path, httpPort: 0, env: soonAfter(atMs) })
+          {
+            await using tidelog = await startAfter(leftAtMs)
+            await finishJobs(tidelog.httpPort)
+          }
+          await using tidelog = await startAfter(leftAtMs + delayMs)
+          await assertDelayedJobs(tidelog.httpPort)
+        })
     }
 
     it('opens as a log, with its cursors', async () => {

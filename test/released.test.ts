@@ -6,10 +6,14 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
-import { checkTopicConfigs } from '../src/config/configs.ts'
+import { brokerConfigs, checkTopicConfigs } from '../src/config/configs.ts'
+import { groupConfigProblem } from '../src/config/group-configs.ts'
 import * as today from '../src/index.ts'
+import * as queue from '../src/queue.ts'
 import { readSettings } from '../src/server/settings/settings.ts'
 import * as testing from '../src/testing.ts'
+import { program as thirdProgram } from './released/001570d/program.ts'
+import type * as third from './released/001570d/types.ts'
 import { program as secondProgram } from './released/c701309/program.ts'
 import type * as second from './released/c701309/types.ts'
 import { program } from './released/cc061a2/program.ts'
@@ -82,6 +86,9 @@ for (const release of releases) {
       for (const config of Object.entries(released.topicConfigs)) {
         assert.equal(checkTopicConfigs([config]).error, null)
       }
+      for (const [name, value] of Object.entries(released.groupConfigs ?? {})) {
+        assert.equal(groupConfigProblem(brokerConfigs(), name, value), null)
+      }
     })
 
     it('has every route with the fields of its answer', () => {
@@ -118,4 +125,11 @@ it('a program written for release c701309 compiles and runs', async () => {
   const modules: [second.Module, second.TestingModule] = [today, testing]
   assert.equal(typeof modules[1].startCluster, 'function')
   await secondProgram()
+})
+
+it('a program written for release 001570d compiles and runs', async () => {
+  const modules: [third.Module, third.TestingModule, third.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[2].connect, 'function')
+  await using dir = await tempDir()
+  await thirdProgram(dir.path)
 })

@@ -5,7 +5,7 @@ import { KafkaClient } from '../support/kafka-client.ts'
 import { Machines } from '../support/machines.ts'
 import { readCommitted } from '../support/read-committed.ts'
 import { quick } from '../support/stored.ts'
-import { type Contents, contentsOf } from './contents.ts'
+import { type Contents, configsOf, contentsOf } from './contents.ts'
 
 export interface ClusterContents extends Omit<Contents, 'nodeId'> {
   /** The values that read_committed shows in the first partition of each topic. */
@@ -13,6 +13,8 @@ export interface ClusterContents extends Omit<Contents, 'nodeId'> {
   readonly users: readonly string[]
   readonly acls: readonly string[]
   readonly quotas: readonly string[]
+  /** Only if the cluster has dynamic broker configs. */
+  readonly configs?: Readonly<Record<string, string | null>>
 }
 
 /** Small files, and a listener that needs no authentication although there are users. */
@@ -27,9 +29,34 @@ export const clusterSet = {
   'super.users': 'User:ANONYMOUS',
 }
 
-/** Three nodes with `node-1` to `node-3` and `store` in a folder; none is started. */
-export const clusterIn = (dir: string, env: Readonly<Record<string, string>> = {}) =>
-  Machines.layOut({ dir, canBeCut: false, set: clusterSet, flags: ['--store', join(dir, 'store')], env })
+/** A recorded member sends no heartbeats, and must outlast a test on a slow machine. */
+const longSessions = {
+  'group.consumer.session.timeout.ms': 3_600_000,
+  'group.consumer.max.session.timeout.ms': 3_600_000,
+}
+
+/** `write-cluster.ts` describes them. */
+export const samples = ['cluster', 'joined', 'stateless'] as const
+export type Sample = (typeof samples)[number]
+
+/** Three founders with `node-1` to `node-3` and `store` in a folder, and in `joined` also `node-4`; none is started. */
+export async function clusterIn(dir: string, sample: Sample, env: Readonly<Record<string, string>> = {}) {
+  // Records of diskless topics stay in journals and shared objects only while their segments are open.
+  const set = sample === 'cluster' ? clusterSet : { ...clusterSet, ...longSessions, 'tidelog.store.roll.ms': -1 }
+  const flags = ['--store', join(dir, 'store'), ...(sample === 'stateless' ? ['--stateless'] : [])]
+  const cluster = await Machines.layOut({ dir, nodes: sample === 'joined' ? 4 : 3, canBeCut: false, set, flags, env })
+  if (sample !== 'joined') return cluster
+  const peers = cluster.node(1).options.flags?.[3]?.split(',') ?? []
+  const [first = '', , , fourth = ''] = peers.map(entry => entry.slice(2))
+  for (const node of cluster.nodes) {
+    const own =
+      node.nodeId === 4
+        ? ['--join', first, '--peer-port', fourth.replace(/.*:/, ''), '--peer-advertise', fourth]
+        : ['--node-id', `${node.nodeId}`, '--peers', peers.slice(0, 3).join(',')]
+    node.options = { ...node.options, flags: [...own, ...flags] }
+  }
+  return cluster
+}
 
 export async function clusterContentsOf(cluster: Machines): Promise<ClusterContents> {
   await using stack = new AsyncDisposableStack()
@@ -42,7 +69,9 @@ export async function clusterContentsOf(cluster: Machines): Promise<ClusterConte
     const { nodeId } = await cluster.leaderOf(topic, 0)
     if (partitions[0]?.start === 0) committed[topic] = await readCommitted(nodes.get(nodeId) as KafkaClient, topic, 0)
   }
-  return { clusterId, topics, groups, committed, ...(await securityOf(client)) }
+  const configs = await configsOf(client, 'broker', '')
+  const security = await securityOf(client)
+  return { clusterId, topics, groups, committed, ...security, ...(Object.keys(configs).length > 0 && { configs }) }
 }
 
 async function securityOf(client: KafkaClient): Promise<Pick<ClusterContents, 'users' | 'acls' | 'quotas'>> {

@@ -35,13 +35,20 @@ export interface GroupContents {
   readonly protocolType: string
   /** Committed offsets with their metadata, by `topic-partition`. */
   readonly offsets: Readonly<Record<string, string>>
+  /** Only if the group has configs of its own. */
+  readonly configs?: TopicContents['configs']
+  /** Only of a group with `group.protocol=consumer`: its epoch and members. */
+  readonly members?: string
 }
 
 /** Records that only the object store has come after a wait. */
 const storeWaitMs = 10_000
-const topicResource = 2
-/** Of configs: set for this very topic. */
-const ownSource = 1
+/** Each with the source of the configs that are set for the resource itself. */
+const resources = {
+  topic: { resourceType: 2, ownSource: 1 },
+  broker: { resourceType: 4, ownSource: 3 },
+  group: { resourceType: 32, ownSource: 8 },
+}
 
 /** `nodes`: in a cluster, a connection to each node by its id. */
 export async function contentsOf(client: KafkaClient, nodes?: ReadonlyMap<number, KafkaClient>): Promise<Contents> {
@@ -51,7 +58,7 @@ export async function contentsOf(client: KafkaClient, nodes?: ReadonlyMap<number
     if (name === null || isInternal) continue
     found[name] = {
       id: topicIdText(topicId as TopicId),
-      configs: await configsOf(client, name),
+      configs: await configsOf(client, 'topic', name),
       partitions: await Promise.all(
         partitions.map(({ leaderId }, partition) => partitionOf(nodes?.get(leaderId) ?? client, name, partition)),
       ),
@@ -64,8 +71,9 @@ export async function contentsOf(client: KafkaClient, nodes?: ReadonlyMap<number
 const byName = (a: { readonly name: string | null }, b: { readonly name: string | null }) =>
   `${a.name}` < `${b.name}` ? -1 : 1
 
-async function configsOf(client: KafkaClient, topic: string): Promise<TopicContents['configs']> {
-  const resource = { resourceType: topicResource, resourceName: topic, configurationKeys: null }
+export async function configsOf(client: KafkaClient, kind: keyof typeof resources, resourceName: string) {
+  const { resourceType, ownSource } = resources[kind]
+  const resource = { resourceType, resourceName, configurationKeys: null }
   const { results } = await client.call(apis.describeConfigs, 4, { resources: [resource] })
   const own = results[0]?.configs.filter(({ configSource }) => configSource === ownSource) ?? []
   return Object.fromEntries(own.toSorted(byName).map(({ name, value }) => [name, value]))
@@ -113,7 +121,14 @@ async function groupsOf(client: KafkaClient): Promise<Contents['groups']> {
           .toSorted((a, b) => a.partitionIndex - b.partitionIndex)
           .map(each => [`${name}-${each.partitionIndex}`, `${each.committedOffset} ${each.metadata}`.trim()] as const),
       )
-    found[groupId] = { protocolType, offsets: Object.fromEntries(offsets) }
+    const configs = await configsOf(client, 'group', groupId)
+    const [described] = (await client.call(apis.consumerGroupDescribe, 1, { groupIds: [groupId] })).groups
+    found[groupId] = {
+      protocolType,
+      offsets: Object.fromEntries(offsets),
+      ...(Object.keys(configs).length > 0 && { configs }),
+      ...(described?.errorCode === 0 && { members: JSON.stringify([described.groupEpoch, described.members]) }),
+    }
   }
   return found
 }

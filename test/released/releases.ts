@@ -1,5 +1,5 @@
 /** The recorded releases, and how tests start today's code on what one of them stored. */
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../support/source.ts'
 
@@ -8,6 +8,10 @@ export const releases: readonly string[] = readdirSync(import.meta.dirname, { wi
   .map(entry => entry.name)
 
 export const folderOf = (release: string) => join(import.meta.dirname, release)
+
+/** Earlier releases have fewer samples. */
+export const releasesWith = (sample: string) =>
+  releases.filter(release => existsSync(join(folderOf(release), `${sample}.json`)))
 
 /** Between the end of the release and the start of today's code. */
 const awayMs = 60_000

@@ -25,6 +25,8 @@ export interface Surface {
   /** What may be set, with a value that is taken: the default, where there is one. */
   readonly brokerConfigs: Readonly<Record<string, string>>
   readonly topicConfigs: Readonly<Record<string, string>>
+  /** From release 001570d on. */
+  readonly groupConfigs?: Readonly<Record<string, string>>
   readonly formatTokens: readonly string[]
   readonly templateFields: readonly string[]
   readonly textCommands: readonly string[]
@@ -57,6 +59,15 @@ const paths = [
   `/api/v1/groups/${group}`,
   '/api/v1/node',
   '/api/v1/cluster',
+  '/api/v1/health',
+  '/api/v1/listeners',
+  '/api/v1/session',
+  '/api/v1/users',
+  '/api/v1/acls',
+  '/api/v1/summaries/topics',
+  `/api/v1/topics/${topic}/partitions`,
+  `/api/v1/topics/${topic}/records`,
+  `/api/v1/topics/${topic}/partitions/0/records/0`,
 ]
 
 export async function surfaceOf(checkout: string): Promise<Surface> {
@@ -65,11 +76,15 @@ export async function surfaceOf(checkout: string): Promise<Surface> {
   const { exitCodes } = await load<typeof import('../../src/base/errors.ts')>('src/base/errors.ts')
   const { tokens } = await load<typeof import('../../src/cli/consume/format.ts')>('src/cli/consume/format.ts')
   const { fields } = await load<typeof import('../../src/cli/produce/template.ts')>('src/cli/produce/template.ts')
+  const { groupConfigTable } = await load<typeof import('../../src/config/group-config-table.ts')>(
+    'src/config/group-config-table.ts',
+  )
   return {
     exports: Object.keys(index).sort(),
     exitCodes,
     commands: await commandsOf((await load<typeof import('../../src/cli/verbs.ts')>('src/cli/verbs.ts')).verbs),
     ...(await configsOf(load)),
+    groupConfigs: Object.fromEntries(groupConfigTable.map(row => [row.name, row.default])),
     formatTokens: Object.keys(tokens),
     templateFields: Object.keys(fields),
     metrics: await metricsOf(load),

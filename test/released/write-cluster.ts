@@ -1,14 +1,18 @@
 /**
- * Writes the data of a cluster that every later release must open, with the release whose promise it is:
+ * Writes the data of a cluster that every later release must open, with the release whose promise it is. It needs Linux.
  *
- *     node test/released/write-cluster.ts CHECKOUT test/released/NAME
+ *     for sample in cluster joined stateless; do node test/released/write-cluster.ts CHECKOUT test/released/NAME $sample; done
  *
- * `cluster.tar.gz` has the data directories of three nodes, their object store and a backup of each node, at feature level 9.
- * The cluster was restored from backups once. In the end node 3 was killed and the others were stopped. `cluster.json` has what
- * the release itself read last. Both are made once, by the release, and never again.
+ * - `cluster` has the data directories of three nodes, their object store and a backup of each node, at feature level 9.
+ *   The cluster was restored from backups once. In the end node 3 was killed and the others were stopped.
+ * - `joined` has three founders, a fourth node that came with `--join`, and their object store, at feature level 12. They ended likewise.
+ * - `stateless` has only the object store of three stateless nodes, at feature level 12. They lost their directories once, and in the
+ *   end all were killed, so that the newest records are only in their journals in the store.
+ *
+ * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
 import { execFileSync } from 'node:child_process'
-import { rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { apis } from '../../src/wire/api-keys.ts'
 import { pack } from '../support/archive.ts'
@@ -17,37 +21,98 @@ import { clientOf, readAs, send, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
-import { clusterContentsOf, clusterIn } from './cluster-contents.ts'
+import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
+import { leaveJobs } from './queues.ts'
 
-const [checkout, target] = process.argv.slice(2).map(path => resolve(path))
-if (checkout === undefined || target === undefined) throw new Error('usage: write-cluster.ts CHECKOUT FOLDER')
+const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
+const sample = samples.find(name => name === process.argv[4])
+if (checkout === undefined || target === undefined || sample === undefined)
+  throw new Error(`usage: write-cluster.ts CHECKOUT FOLDER ${samples.join('|')}`)
 const program = join(checkout, 'bin', 'tidelog')
 const waitMs = 60_000
+/** Nodes store each other's addresses and try them at a later start. No test listens on this one. */
+const peerHost = '127.0.0.99'
 
 await using dir = await tempDir()
-await using cluster = await clusterIn(dir.path)
-for (const node of cluster.nodes) node.options = { ...node.options, program }
+await using cluster = await clusterIn(dir.path, sample)
+for (const node of cluster.nodes) {
+  const flags = (node.options.flags ?? []).map(flag => flag.replaceAll('127.0.0.1', peerHost))
+  flags.push('--peer-host', peerHost, '--advertise', `127.0.0.1:${node.port}`)
+  node.options = { ...node.options, program, flags }
+}
 await cluster.startAll()
 const first = cluster.node(1)
 
-await fillPlainTopics()
-await restoreFromBackups()
-await fillTieredTopic()
-await leaveStore()
-await compact()
-await leaveTransactionOpen()
-await readAs(first, 'readers', 'plain', 3)
-await readAs(first, 'billing', 'tiered', 8)
-await secure()
-await cluster.whole()
-await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
-
+await { cluster: fillCluster, joined: fillJoined, stateless: fillStateless }[sample]()
 const contents = await clusterContentsOf(cluster)
-backUp()
-await cluster.node(3).kill()
-await Promise.all([1, 2].map(nodeId => cluster.node(nodeId).process.stop()))
-writeFileSync(join(target, 'cluster.json'), JSON.stringify({ leftAtMs: Date.now(), contents }))
-pack(dir.path, join(target, 'cluster.tar.gz'))
+if (sample === 'cluster') backUp()
+if (sample === 'stateless') await wipe()
+else await Promise.all(cluster.nodes.map(node => (node.nodeId === 3 ? node.kill() : node.process.stop())))
+writeFileSync(join(target, `${sample}.json`), JSON.stringify({ leftAtMs: Date.now(), contents }))
+pack(dir.path, join(target, `${sample}.tar.gz`))
+
+async function fillCluster(): Promise<void> {
+  await fillPlainTopics([3, 2, 1])
+  await restoreFromBackups()
+  await fillTieredTopic()
+  await leaveStore()
+  await compact()
+  await leaveTransactionOpen()
+  await readAs(first, 'readers', 'plain', 3)
+  await readAs(first, 'billing', 'tiered', 8)
+  await secure()
+  await cluster.whole()
+  await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
+}
+
+async function fillJoined(): Promise<void> {
+  await cluster.node(4).process.logs(/joined as node 4/)
+  await fillPlainTopics([4, 2, 1])
+  createTopic('diskless', ['tidelog.flush=store'])
+  await send(first, 'diskless', ['only in the store'])
+  await useLevel12()
+}
+
+async function fillStateless(): Promise<void> {
+  await fillPlainTopics([3])
+  await compact()
+  await wipe()
+  await cluster.startAll()
+  await useLevel12()
+  const keys = () => readdirSync(join(dir.path, 'store'), { recursive: true, encoding: 'utf8' })
+  await eventually(2 * waitMs, 'a shared object', () => keys().some(key => /\/b\/.+\/./.test(key)), 500)
+  await send(first, 'plain', ['only in a journal'])
+}
+
+/** A dynamic broker config, a queue and a member with `group.protocol=consumer`, beside a transaction, a classic group and users. */
+async function useLevel12(): Promise<void> {
+  run('cluster health --wait 1m')
+  await using client = await KafkaClient.connect(first.port)
+  const configs = [{ name: 'log.retention.ms', configOperation: 0, value: '864000000' }]
+  const resources = [{ resourceType: 4, resourceName: '', configs }]
+  await client.call(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
+  await leaveTransactionOpen()
+  await readAs(first, 'readers', 'plain', 9)
+  await leaveJobs(first.httpPort)
+  await leaveMember(client)
+  run('cluster health --wait 1m')
+  await secure()
+}
+
+async function leaveMember(client: KafkaClient): Promise<void> {
+  const groupId = 'members'
+  const { nodeId } = await client.call(apis.findCoordinator, 3, { key: groupId, keyType: 0 })
+  await using coordinator = await KafkaClient.connect(cluster.node(nodeId).port)
+  const subscription = { rebalanceTimeoutMs: waitMs, subscribedTopicNames: ['plain'], topicPartitions: [] }
+  const member = { groupId, memberId: 'stays', memberEpoch: 0, ...subscription }
+  const { assignment, errorMessage } = await coordinator.call(apis.consumerGroupHeartbeat, 1, member)
+  if (assignment?.topicPartitions.length !== 1) throw new Error(`the member has no partitions: ${errorMessage}`)
+}
+
+async function wipe(): Promise<void> {
+  await Promise.all(cluster.nodes.map(node => node.kill()))
+  for (const { options } of cluster.nodes) rmSync(options.dataDir, { recursive: true })
+}
 
 /** The release's own command line. */
 function run(words: string, input = '', port = first.port): string {
@@ -65,7 +130,7 @@ async function withLeader<T>(topic: string, partition: number, ask: (client: Kaf
   return await ask(client)
 }
 
-async function fillPlainTopics(): Promise<void> {
+async function fillPlainTopics(replicas: number[]): Promise<void> {
   createTopic('plain', ['tidelog.segment.records=2'], 3)
   for (const partition of [0, 1, 2]) {
     for (const n of [1, 2, 3]) await send(first, 'plain', [`${n} in ${partition}`], partition)
@@ -73,7 +138,7 @@ async function fillPlainTopics(): Promise<void> {
   const admin = clientOf(first).admin()
   await admin.connect()
   await admin.createTopics({
-    topics: [{ topic: 'assigned', replicaAssignment: [{ partition: 0, replicas: [3, 2, 1] }] }],
+    topics: [{ topic: 'assigned', replicaAssignment: [{ partition: 0, replicas }] }],
   })
   await admin.disconnect()
   await send(first, 'assigned', ['on assigned nodes'])

@@ -3,8 +3,9 @@
  *
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
- * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. Beside
- * each archive stands what the release itself read from it last. They are made once, by the release, and never again.
+ * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
+ * first two have the queue of `queues.ts`. Beside each archive stands what the release itself read from it last. They are made once,
+ * by the release, and never again.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -21,6 +22,7 @@ import { TextClient } from '../support/text-client.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 import { contentsOf } from './contents.ts'
+import { leaveJobs } from './queues.ts'
 
 /** The smallest there are: journal files are mostly zeros. */
 const set = { 'tidelog.journal.bytes': 16 << 20, 'offsets.topic.num.partitions': 2 }
@@ -36,6 +38,7 @@ const start = (dataDir: string) =>
     dataDir,
     set,
     textPort: 0,
+    httpPort: 0,
     under: ['sh', '-c', 'shift; exec "$0" "$@"', join(checkout, 'bin', 'tidelog')],
   })
 
@@ -61,6 +64,7 @@ async function writeBroker(name: string, leave: (dir: string, tidelog: Tidelog) 
   await fillTopics(client)
   await fillJournal(client, data)
   await sendSequences(client)
+  await leaveJobs(tidelog.httpPort)
   // Last, so that it is still in the journal alone.
   await client.createTopic('damaged', 1, { ...keepForEver, 'tidelog.segment.records': 4 })
   await produce(client, 'damaged', [{ value: 'before the damage' }])
