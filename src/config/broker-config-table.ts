@@ -437,7 +437,7 @@ const otherConfigs = [
     name: 'tidelog.produce.forward',
     type: 'boolean',
     default: 'true',
-    doc: "Whether a broker forwards a producer's batches to the partition's leader. With false it responds with NOT_LEADER_OR_FOLLOWER, as Kafka does, except on a shared listener.",
+    doc: "Whether a broker forwards a producer's batches to the partition's leader, and the requests within its transactions to their coordinator. With false it responds with NOT_LEADER_OR_FOLLOWER and NOT_COORDINATOR, as Kafka does, except on a shared listener.",
   },
   {
     name: 'tidelog.request.budget.bytes',

@@ -1,10 +1,11 @@
 /**
- * Requests of a shared listener that another node serves, usually a coordinator. The envelope has the client's identity, so that node runs
+ * Clients' requests that another node serves, usually a coordinator. The envelope has the client's identity, so that node runs
  * the normal handler, with ACLs. Only the first node charges quotas.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
 import { emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
+import { sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
@@ -21,6 +22,8 @@ type Response = { readonly errorCode?: number } & Record<string, unknown>
 
 /** A connection that is forgotten loses only its cache of ACL results. */
 const connectionsMax = 10_000
+const followMsMax = 3000
+const retryMs = 20
 
 /** The side of the node that the client talks to. */
 export class Envelopes {
@@ -36,8 +39,7 @@ export class Envelopes {
   /** All parts are on their way before the first wait, so a connection's requests begin in order at each node. */
   async handle(plain: Handler, route: Enveloped, request: Request, context: RequestContext): Promise<Answer<Api>> {
     const responding = route.partsOf(request, context).map(async ([nodeId, part]) => {
-      const isHere = nodeId === context.parts.storage.nodeId
-      const response = await (isHere ? plain.handle(part, context) : this.#send(nodeId, plain.api, part, context))
+      const response = await this.#follow(plain, route, nodeId, part, context)
       const shown = route.shown?.(response, nodeId) ?? response
       return shown ?? plain.failed(part, route.unreachable ?? 'NOT_COORDINATOR', context)
     })
@@ -46,6 +48,19 @@ export class Envelopes {
     if (list === undefined || responses.length === 1) return responses[0] as Answer<Api>
     const failed = responses.find(({ errorCode = kafkaErrors.NONE }) => errorCode !== kafkaErrors.NONE)
     return { ...(failed ?? responses[0]), [list]: responses.flatMap(one => one[list]) } as Answer<Api>
+  }
+
+  /** Asks again while the coordinator moves, as the client would. Not for long: a late EndTxn could end the producer's next transaction. */
+  async #follow(plain: Handler, route: Enveloped, first: NodeId, request: Request, context: RequestContext) {
+    const { storage, clock } = context.parts
+    const untilMs = clock.monotonicMs() + followMsMax
+    for (let to = first; ; to = route.partsOf(request, context)[0]?.[0] as NodeId) {
+      const isHere = to === storage.nodeId
+      const response = await (isHere ? plain.handle(request, context) : this.#send(to, plain.api, request, context))
+      if (response === null || route.hasMoved?.(response) !== true || storage.isCutOff === true) return response
+      await sleep(clock, retryMs)
+      if (clock.monotonicMs() >= untilMs || context.connection.signal.aborted) return response
+    }
   }
 
   /** Null without a response. The request may have been carried out all the same, as when a coordinator dies. */

@@ -119,7 +119,12 @@ describe('behind one address', () => {
     cluster.node(1).ask(api, version, body, from)
   const commit = async (groupId: string, from?: Asker) => {
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: null }] }]
-    const response = await ask(apis.offsetCommit, 8, { groupId, generationIdOrMemberEpoch: -1, topics }, from)
+    const response = await ask(
+      apis.offsetCommit,
+      8,
+      { groupId, memberId: '', generationIdOrMemberEpoch: -1, topics },
+      from,
+    )
     return errorIn(response.topics[0]?.partitions[0])
   }
 

@@ -12,7 +12,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
 import type { ZonedAsker } from '../request/client-zone.ts'
-import type { ConnectionContext, RequestContext } from '../request/context.ts'
+import { type ConnectionContext, isOfClient, type RequestContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
 import type { ReadHere, Relaying } from '../request/relaying.ts'
@@ -104,10 +104,15 @@ export class Relay implements Relaying {
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
     const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#parts.forwarder) : given
+    const moving = typeof route === 'object' && route.hasMoved !== undefined ? route : null
     return {
       ...plain,
       handle: (request, context) => {
-        if (sharedListenerOf(context) === null) return plain.handle(request, context)
+        if (sharedListenerOf(context) === null) {
+          const follows =
+            moving !== null && isOfClient(context.connection) && context.parts.configs.settings.forwardsProduce
+          return follows ? this.#envelopes.handle(plain, moving, request, context) : plain.handle(request, context)
+        }
         this.#closeIfCutOff(route, context)
         if (route === 'here' || route === 'leaders') return plain.handle(request, context)
         if (route !== 'nowhere') return this.#envelopes.handle(plain, route, request, context)

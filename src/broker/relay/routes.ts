@@ -21,6 +21,8 @@ export interface Enveloped<A extends Api = Api> {
   readonly list?: string
   /** For a part whose node does not respond; NOT_COORDINATOR if left out. */
   readonly unreachable?: KafkaErrorName
+  /** Set for requests that follow a moving coordinator on every listener: whether the response is that of a former or future one. */
+  hasMoved?(response: Draft<A['response']>): boolean
   /** Adapts a node's response, which is null if there is none. */
   shown?(response: Draft<A['response']> | null, nodeId: NodeId): Draft<A['response']>
 }
@@ -37,6 +39,23 @@ const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown
 
 const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerParts) => NodeId) =>
   route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
+
+const moved: ReadonlySet<number | undefined> = new Set([
+  kafkaErrors.NOT_COORDINATOR,
+  kafkaErrors.COORDINATOR_NOT_AVAILABLE,
+  kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS,
+])
+
+/** After a coordinator's error in the middle of a transaction, kafkajs writes records twice or fails the commit. */
+const inTransaction = <A extends Api>(
+  api: A,
+  idOf: (request: Request<A>) => string,
+  errorOf: (response: Draft<A['response']>) => number | undefined,
+) =>
+  route(api, {
+    partsOf: (request, { parts }) => [[ofTransaction(idOf(request), parts), request]],
+    hasMoved: response => moved.has(errorOf(response)),
+  })
 
 /** Each coordinator gets its own items of the list `field`. An item is a key, or has a group id. */
 function split<A extends Api>(
@@ -115,11 +134,18 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
     id === null ? parts.storage.nodeId : ofTransaction(id, parts),
   ),
   // Only brokers name several transactions, and they do not use a client's listener.
-  whole(apis.addPartitionsToTxn, ({ transactions: [first], v3AndBelowTransactionalId: id }, parts) =>
-    ofTransaction(first?.transactionalId ?? id, parts),
+  inTransaction(
+    apis.addPartitionsToTxn,
+    ({ transactions: [first], v3AndBelowTransactionalId }) => first?.transactionalId ?? v3AndBelowTransactionalId,
+    ({ resultsByTopicV3AndBelow }) => resultsByTopicV3AndBelow?.[0]?.resultsByPartition[0]?.partitionErrorCode,
   ),
-  whole(apis.addOffsetsToTxn, ({ transactionalId }, parts) => ofTransaction(transactionalId, parts)),
-  whole(apis.endTxn, ({ transactionalId }, parts) => ofTransaction(transactionalId, parts)),
+  ...[apis.addOffsetsToTxn, apis.endTxn].map(api =>
+    inTransaction(
+      api,
+      ({ transactionalId }) => transactionalId,
+      ({ errorCode }) => errorCode,
+    ),
+  ),
   split(apis.describeTransactions, 'transactionalIds', 'transactionStates', ofTransaction),
   toAllCoordinators(apis.listTransactions, 'transactionStates', transactionTopicName),
   // `kafka-transactions abort` names one partition.

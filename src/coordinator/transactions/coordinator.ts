@@ -80,7 +80,7 @@ const boundsDefault: TransactionBounds = {
   rewriteBytesMin: 1 << 20,
   rewriteBatchBytes: 256 * 1024,
   loadWaitMs: 5_000,
-  patienceMs: 1_000,
+  patienceMs: 5_000,
   waitingMax: 100_000,
   idsMax: 1_000_000,
   expiryCheckMs: 600_000,

@@ -128,7 +128,7 @@ export class KafkaServer implements Server {
       version === 2 ? 5 : 3,
       request,
     )
-    return { ...answer, error: kafkaErrorName(answer.errorCode) }
+    return { ...answer, error: this.#checked('EndTxn', kafkaErrorName(answer.errorCode)) }
   }
 
   async add({ transactionalId, self }: Who, topic: string, partition: number): Promise<KafkaErrorName> {
@@ -138,7 +138,8 @@ export class KafkaServer implements Server {
       v3AndBelowProducerEpoch: self.producerEpoch,
       v3AndBelowTopics: [{ name: topic, partitions: [partition] }],
     })
-    return kafkaErrorName(answer.resultsByTopicV3AndBelow?.[0]?.resultsByPartition[0]?.partitionErrorCode ?? -1)
+    const code = answer.resultsByTopicV3AndBelow?.[0]?.resultsByPartition[0]?.partitionErrorCode ?? -1
+    return this.#checked('AddPartitionsToTxn', kafkaErrorName(code))
   }
 
   async addOffsets({ transactionalId, self }: Who, groupId: string): Promise<KafkaErrorName> {
@@ -155,9 +156,14 @@ export class KafkaServer implements Server {
       topicData: [{ name: topic, partitionData: [{ index: partition, records: ropeOf(Buffer.from(batch)) }] }],
     })
     const error = this.#client.noting(topic, partition, answer.responses[0]?.partitionResponses[0]?.errorCode)
+    return this.#checked(`${topic}-${partition}`, error)
+  }
+
+  /** A calm cluster gives a producer no reason to retry within a transaction. */
+  #checked(what: string, error: KafkaErrorName): KafkaErrorName {
     const { cluster } = this.#client
     if (retriable.has(error) && cluster.plan.wishes.isCalm === true)
-      cluster.broken('produce error', `${topic}-${partition} in a transaction: ${error}`)
+      cluster.broken('produce error', `${what} in a transaction: ${error}`)
     return error
   }
 

@@ -6,6 +6,12 @@ const withMoves = { scenario: 'nodes-planned-moves', seedsMax: 6 }
 
 export const forwardingMutants = [
   {
+    ...withMoves,
+    name: 'a producer is told that the coordinator of its transaction has moved',
+    kinds: ['produce error'],
+    edits: [{ file: 'src/broker/relay/routes.ts', find: 'moved.has(errorOf(response))', replace: 'false' }],
+  },
+  {
     ...withFaults,
     name: 'a relay sends a batch again after it got no response',
     kinds: ['sent again by a broker'],
