@@ -16,6 +16,7 @@ interface Flags {
   readonly kafka?: true
   readonly cluster?: true
   readonly stateless?: true
+  readonly oneAddress?: true
   readonly out?: string
   readonly readme?: true
   readonly within?: number
@@ -43,6 +44,7 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     .option('--kafka', 'against Apache Kafka, started from its artifacts')
     .option('--cluster', 'against three nodes of tidelog, of which one is restarted now and then')
     .option('--stateless', 'against three stateless nodes, which lose their directories; one client of each language')
+    .option('--one-address', 'against three nodes behind a load balancer; every scenario but those of share groups')
     .option('--out <file>', 'write the table there, too')
     .option('--readme', 'write the table into docs/clients.md')
     .option(
@@ -59,13 +61,14 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
   if (strange.length > 0)
     command.error(`error: there is no language ${strange.join(', ')}; there are ${known.join(', ')}`)
   const flags = command.opts<Flags>()
-  const usual = flags.stateless ? clientLanguages : known.filter(name => !isOnlyByName(name))
+  const usual = flags.stateless || flags.oneAddress ? clientLanguages : known.filter(name => !isOnlyByName(name))
   return { folders: command.args.length > 0 ? command.args : usual, flags }
 }
 
-async function startBroker({ against, kafka, cluster, stateless }: Flags): Promise<Broker> {
+async function startBroker({ against, kafka, cluster, stateless, oneAddress }: Flags): Promise<Broker> {
   if (against !== undefined) return runningBroker(against)
-  if (cluster || stateless) return await startTidelogCluster({ isStateless: stateless === true })
+  if (cluster || stateless || oneAddress)
+    return await startTidelogCluster({ isStateless: stateless === true, hasOneAddress: oneAddress === true })
   return kafka ? await startKafka() : await startTidelog()
 }
 
@@ -82,7 +85,7 @@ async function main(): Promise<number> {
     names: folders,
     withinMs: flags.within === undefined ? null : flags.within * 60_000,
     only: flags.only,
-    isComplete: flags.readme === true,
+    isComplete: flags.readme === true || flags.oneAddress === true,
     clients: flags.client,
     isOnePerLanguage: flags.stateless === true,
     rebalances: flags.rebalances,

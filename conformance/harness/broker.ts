@@ -9,10 +9,13 @@ import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { Machines } from '../../test/support/machines.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../../test/support/tidelog.ts'
+import { startBalancer } from './balancer.ts'
 
 export interface Broker extends AsyncDisposable {
   readonly kind: 'tidelog' | 'apache-kafka' | 'running'
   readonly isCluster?: true
+  /** Only where `port` is a load balancer: a listener that tells the nodes apart. The harness chooses there which node it kills. */
+  readonly directPort?: number
   /** For people, `Apache Kafka 4.1.1`. */
   readonly title: string
   readonly host: string
@@ -20,7 +23,8 @@ export interface Broker extends AsyncDisposable {
   /** Where its files are; null where that is not known. */
   readonly dataDir: string | null
   /**
-   * SIGKILL, and a new start on the same files and port; null where that is not ours to do. In a cluster, `port` selects the node.
+   * SIGKILL, and a new start on the same files and port; null where that is not ours to do. In a cluster, `port` selects the node;
+   * that of a load balancer selects one node after the other.
    */
   readonly restart: ((port?: number) => Promise<void>) | null
   /** What is wrong with it since it was last asked: silence, or errors in its log. Null where nothing is. */
@@ -93,19 +97,23 @@ const statelessSet = { ...set, 'tidelog.store.ack.ms': 10 }
 
 /**
  * Three nodes, of which clients are told one. A restart ends that one or a chosen one, while the others go on. A stateless node loses its data directory
- * at a restart, and at every second one all three do.
+ * at a restart, and at every second one all three do. With one address, clients know only a load balancer.
  */
-export async function startTidelogCluster({ isStateless = false } = {}): Promise<Broker> {
+export async function startTidelogCluster({ isStateless = false, hasOneAddress = false } = {}): Promise<Broker> {
   const dir = await tempDir()
   const own = isStateless ? { set: statelessSet, flags: ['--stateless', '--store', join(dir.path, 'store')] } : { set }
-  const cluster = await Machines.start({ dir: dir.path, canBeCut: false, ...own })
+  const cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, ...own })
   const first = cluster.node(1)
-  const { port } = first
+  const port = hasOneAddress ? await steadyPort() : first.port
+  const balancer = hasOneAddress ? await addSharedListener(cluster, port) : null
+  await cluster.startAll()
   let told = 0
   let restarting = Promise.resolve()
   let restarts = 0
   const restart = async (at: number) => {
-    const nodes = isStateless && ++restarts % 2 === 0 ? cluster.nodes : cluster.nodes.filter(node => node.port === at)
+    restarts++
+    const chosen = hasOneAddress && at === port ? cluster.node((restarts % 3) + 1).port : at
+    const nodes = isStateless && restarts % 2 === 0 ? cluster.nodes : cluster.nodes.filter(node => node.port === chosen)
     if (nodes.length === 0) throw new Error(`no node listens on port ${at}`)
     await Promise.all(nodes.map(node => node.kill()))
     if (isStateless) for (const { options } of nodes) await rm(options.dataDir, { recursive: true })
@@ -115,7 +123,8 @@ export async function startTidelogCluster({ isStateless = false } = {}): Promise
   return {
     kind: 'tidelog',
     isCluster: true,
-    title: `tidelog ${version()}, three ${isStateless ? 'stateless ' : ''}nodes`,
+    ...(hasOneAddress ? { directPort: first.port } : {}),
+    title: `tidelog ${version()}, three ${isStateless ? 'stateless ' : ''}nodes${hasOneAddress ? ' behind one address' : ''}`,
     host: '127.0.0.1',
     port,
     dataDir: null,
@@ -125,18 +134,37 @@ export async function startTidelogCluster({ isStateless = false } = {}): Promise
     },
     complaint: async () => {
       await restarting.catch(() => undefined)
-      const silence = await silenceOf('127.0.0.1', port)
-      if (silence !== null) return `${silence}: ${first.process.stderr.slice(-1_000)}`
+      for (const node of cluster.nodes) {
+        const silence = await silenceOf('127.0.0.1', node.port)
+        if (silence !== null) return `${silence}: ${node.process.stderr.slice(-1_000)}`
+      }
       const trouble = cluster.nodes.flatMap(({ process: node }) => [...node.logged('fatal'), ...node.logged('error')])
       const news = trouble.slice(told)
       told = trouble.length
       return news.length === 0 ? null : `the nodes logged: ${news.join('\n').slice(-1_000)}`
     },
     [Symbol.asyncDispose]: async () => {
+      await balancer?.[Symbol.asyncDispose]()
       await cluster[Symbol.asyncDispose]()
       await dir[Symbol.asyncDispose]()
     },
   }
+}
+
+/** Gives each node a second listener, which all advertise at the port of a new load balancer. */
+async function addSharedListener({ nodes }: Machines, port: number): Promise<AsyncDisposable> {
+  const nodePorts: number[] = []
+  for (const node of nodes) {
+    nodePorts.push(await steadyPort())
+    const withSharedAt = (at?: number) => `DIRECT://127.0.0.1:${node.port},SHARED://127.0.0.1:${at}`
+    const listeners = {
+      listeners: withSharedAt(nodePorts.at(-1)),
+      'advertised.listeners': withSharedAt(port),
+      'listener.security.protocol.map': 'DIRECT:PLAINTEXT,SHARED:PLAINTEXT',
+    }
+    node.options = { ...node.options, set: { ...node.options.set, ...listeners } }
+  }
+  return await startBalancer(port, nodePorts)
 }
 
 export async function startKafka(): Promise<Broker> {

@@ -17,6 +17,8 @@ export type GroupConfigs = Readonly<Record<string, string | number>>
 
 /** A new group ID. With these protocols, sessions and heartbeats are configs of the group and not of its members. */
 export async function newGroup(broker: Broker, protocol: NewProtocol, more: GroupConfigs = {}): Promise<string> {
+  if (protocol === 'share' && broker.directPort !== undefined)
+    throw new Unsupported('share consumers need an address for each broker')
   const group = unique(`${protocol}-group`)
   await configureGroup(broker, group, {
     [`${protocol}.session.timeout.ms`]: 6_000,
@@ -64,5 +66,6 @@ export async function assignorOf(broker: Broker, group: string): Promise<string 
 
 /** For `Broker.restart`. */
 export async function coordinatorPort(broker: Broker, group: string): Promise<number> {
-  return (await eventually(waitMs, 'a coordinator', () => coordinatorOf(broker, group))).port
+  const direct = { ...broker, port: broker.directPort ?? broker.port }
+  return (await eventually(waitMs, 'a coordinator', () => coordinatorOf(direct, group))).port
 }

@@ -1,12 +1,14 @@
-/** A broker of its own that began closed: TLS, a login, rules, and everybody turned away who should be. */
+/** A broker of its own, or three behind one address, that began closed: TLS, a login, rules, and everybody turned away who should be. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { TestAuthority, tlsFlags } from '../../test/support/certificates.ts'
 import { Cli } from '../../test/support/cli.ts'
+import { Machines } from '../../test/support/machines.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
-import { Tidelog } from '../../test/support/tidelog.ts'
+import { steadyPort, Tidelog } from '../../test/support/tidelog.ts'
 import { eventually } from '../../test/support/waiting.ts'
 import { type Agent, KafkaError, Unsupported } from '../harness/agent.ts'
+import { startBalancer } from '../harness/balancer.ts'
 import { Difference, refused, same } from '../harness/expect.ts'
 import type { Security } from '../harness/protocol.ts'
 import type { Scenario } from '../harness/stage.ts'
@@ -20,16 +22,18 @@ export const secure: Scenario = {
   name: 'secure',
   about:
     'with TLS and SCRAM, the client produces, consumes and commits as its ACLs allow. A topic without an ACL, a wrong password and an untrusted CA each cause an error',
-  limitMs: 90_000,
+  limitMs: 180_000,
   async run(stage) {
     if (stage.broker.kind !== 'tidelog') throw new Unsupported('only tidelog is started closed here')
-    if (stage.broker.isCluster) throw new Unsupported('it has one node of its own, with or without --cluster')
+    const hasOneAddress = stage.broker.directPort !== undefined
+    if (stage.broker.isCluster && !hasOneAddress)
+      throw new Unsupported('it has one node of its own, with or without --cluster')
     await using dir = await tempDir()
     const [authority, foreign] = await Promise.all([
       TestAuthority.make(dir.path),
       TestAuthority.make(dir.path, 'foreign'),
     ])
-    await using tidelog = await startClosed(dir.path, authority)
+    await using tidelog = await (hasOneAddress ? startClosedCluster : startClosed)(dir.path, authority)
     await prepare(tidelog, dir.path, authority)
     const security: Security = { ca: authority.caFile, mechanism: 'SCRAM-SHA-512', ...alice }
     const agent = await stage.elsewhere(tidelog.address, security)
@@ -61,15 +65,43 @@ export const secure: Scenario = {
   },
 }
 
-async function startClosed(dir: string, authority: TestAuthority): Promise<Tidelog> {
+type Closed = Pick<Tidelog, 'address' | 'logged'> & AsyncDisposable
+
+async function startClosed(dir: string, authority: TestAuthority): Promise<Closed> {
+  return await Tidelog.start({ dataDir: join(dir, 'data'), flags: await closedFlags(dir, authority) })
+}
+
+async function startClosedCluster(dir: string, authority: TestAuthority): Promise<Closed> {
+  const port = await steadyPort()
+  const address = `127.0.0.1:${port}`
+  const secret = join(dir, 'secret')
+  await writeFile(secret, 'a secret of sixteen bytes and more\n')
+  const own = ['--advertise', address, '--tls-ca', authority.caFile, '--cluster-secret-file', secret]
+  const cluster = await Machines.start({
+    dir,
+    canBeCut: false,
+    flags: [...(await closedFlags(dir, authority)), ...own],
+  })
+  const nodePorts = cluster.nodes.map(node => node.port)
+  const balancer = await startBalancer(port, nodePorts)
+  return {
+    address,
+    logged: level => cluster.nodes.flatMap(node => node.process.logged(level)),
+    async [Symbol.asyncDispose]() {
+      await balancer[Symbol.asyncDispose]()
+      await cluster[Symbol.asyncDispose]()
+    },
+  }
+}
+
+async function closedFlags(dir: string, authority: TestAuthority): Promise<string[]> {
   const firstUser = join(dir, 'first-user')
   await writeFile(firstUser, `${admin.user}:${admin.password}\n`)
-  const flags = [...tlsFlags(await authority.files('node')), '--first-user-file', firstUser]
-  return await Tidelog.start({ dataDir: join(dir, 'data'), flags })
+  return [...tlsFlags(await authority.files('node')), '--first-user-file', firstUser]
 }
 
 /** Two topics, and a user who may use one of them. */
-async function prepare({ address }: Tidelog, dir: string, authority: TestAuthority): Promise<void> {
+async function prepare({ address }: Closed, dir: string, authority: TestAuthority): Promise<void> {
   const config = join(dir, 'admin.properties')
   const settings = [
     'security.protocol=SASL_SSL',
