@@ -2,17 +2,19 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
-import { flattenRope } from '../../base/rope.ts'
+import { flattenRope, sliceRope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { encodeRequest } from '../../wire/exchange.ts'
+import { frameLengthBytes } from '../../wire/frame.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { type BatchHeader, readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import { handlers } from '../broker.ts'
 import { machineClock } from '../testing/engine-broker.ts'
 import { EngineCluster, type EngineClusterOptions } from '../testing/engine-cluster.ts'
-import { type Asker, batchOf, errorIn } from '../testing/test-broker.ts'
+import { type Asker, batchOf, errorIn, testConnection } from '../testing/test-broker.ts'
 import { envelopeApi } from './messages.ts'
 import { routes } from './routes.ts'
 
@@ -57,6 +59,19 @@ describe('a broker that does not lead a partition', () => {
     const topics = [{ topic: 't', partitions: [{ partition: 1, fetchOffset: 0, partitionMaxBytes: 1000 }] }]
     const fetched = await cluster.node(1).ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 1, topics })
     assert.equal(errorIn(fetched.responses[0]?.partitions[0]), 'NOT_LEADER_OR_FOLLOWER')
+  })
+
+  it('takes only a client that does not name its software for one that drops records', async () => {
+    await using cluster = await withTopic({ hostOf })
+    const { broker } = cluster.node(1)
+    const request = { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.0.2' }
+    const mayDrop = async (version: number) => {
+      const connection = { ...testConnection }
+      const frame = encodeRequest(apis.apiVersions, version, { correlationId: 1, clientId: null }, request)
+      await broker.handle(sliceRope(frame, frameLengthBytes, frame.length), connection)
+      return broker.mayDropRecords(connection)
+    }
+    assert.deepEqual([await mayDrop(2), await mayDrop(3)], [true, false])
   })
 
   it('refuses it as Kafka does with tidelog.produce.forward=false, and for a leader of an earlier release', async t => {

@@ -4,7 +4,6 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Storage } from '../../engine/api/storage.ts'
@@ -43,7 +42,7 @@ const tellAgainMs = 10_000
 const unreachableMsMax = 5000
 /** How long a node that is cut off still answers a connection's other requests: the command line asks it what is wrong. */
 const cutOffGraceMs = 5000
-/** How long a node that stops waits for the outcomes of its clients' batches. */
+/** How long a node that stops waits for the outcomes of the batches that it has forwarded. */
 const closingMsMax = 5000
 
 export class Relay implements Relaying {
@@ -60,8 +59,6 @@ export class Relay implements Relaying {
   #madeCalls: RelayCalls | null = null
   #reads: ReadRelay | null = null
   #lastId: number | null = null
-  #appending = 0
-  #onAppended: (() => void) | null = null
   #isClosed = false
 
   constructor(parts: RelayParts) {
@@ -133,16 +130,7 @@ export class Relay implements Relaying {
     throw new ProtocolError('this node is cut off from other nodes, so the client should connect to another one')
   }
 
-  readonly append: Relaying['append'] = (batch, header, place, context) => {
-    const appending = this.#appends.append(batch, header, place, context)
-    this.#appending++
-    appending.then(this.#countOutcome, this.#countOutcome)
-    return appending
-  }
-
-  readonly #countOutcome = () => {
-    if (--this.#appending === 0) this.#onAppended?.()
-  }
+  readonly append: Relaying['append'] = (...given) => this.#appends.append(...given)
 
   readonly read: Relaying['read'] = (partitions, request, context) => {
     this.#reads ??= new ReadRelay(this.#calls, this.#parts.clock, this.#parts.readHere)
@@ -179,11 +167,7 @@ export class Relay implements Relaying {
   }
 
   async close(): Promise<void> {
-    if (this.#appending > 0) {
-      const { promise, resolve } = Promise.withResolvers<'appended'>()
-      this.#onAppended = () => resolve('appended')
-      await within(this.#parts.clock, closingMsMax, promise)
-    }
+    await this.#appends.settled(closingMsMax)
     this.#isClosed = true
     this.#reads?.close()
     this.#madeCalls?.close()

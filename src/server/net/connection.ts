@@ -278,7 +278,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#state === 'open'
   }
 
-  get quietMs(): number {
+  get idleMs(): number {
     const isBusy = this.#pending.length > 0 || this.#isSending || this.input !== 'idle'
     return isBusy ? 0 : this.#host.clock.monotonicMs() - this.#lastActivityMs
   }

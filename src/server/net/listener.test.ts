@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os'
 import { afterEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { nodeClock } from '../../platform/clock.ts'
-import { FakeService } from '../testing/fake-service.ts'
+import { FakeService, frameOf } from '../testing/fake-service.ts'
 import { kafkaFraming } from './connection.ts'
 import { defaultLimits } from './connection-limits.ts'
 import { Listener, type ListenerOptions } from './listener.ts'
@@ -56,6 +56,43 @@ describe('a listener', () => {
   }
   afterEach(async () => {
     for (const listener of opened.splice(0)) await listener.close(0)
+  })
+
+  it('that parts with a client ends its own side, and carries out the request that crosses the close', async () => {
+    const service = new FakeService()
+    const listener = await open({ service })
+    const [leaving, staying] = [true, false].map(allowHalfOpen =>
+      net.connect({ port: listener.port, host: '127.0.0.1', allowHalfOpen }),
+    ) as [net.Socket, net.Socket]
+    const received: Buffer[] = []
+    leaving.on('data', chunk => received.push(chunk)).write(frameOf('first request'))
+    await service.untilBegun(1)
+    staying.write(frameOf('other request'))
+    await service.untilBegun(2)
+    const chosen = service.asked[0]?.connection
+    const parting = listener.part(connection => connection === chosen)
+    service.reply('first request')
+    await once(leaving, 'end')
+    leaving.write(frameOf('crossing request'))
+    await service.untilBegun(3)
+    service.reply('crossing request')
+    leaving.end()
+    await parting
+    assert.deepEqual(Buffer.concat(received), frameOf('FIRST REQUEST'))
+    await assert.rejects(once(net.connect(listener.port, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' })
+    service.reply('other request')
+    assert.deepEqual((await once(staying, 'data'))[0], frameOf('OTHER REQUEST'))
+    staying.destroy()
+  })
+
+  it('that parts with a client that never pauses does so while the client waits for a response', async () => {
+    const service = new FakeService()
+    const listener = await open({ service })
+    const client = net.connect(listener.port, '127.0.0.1')
+    client.resume().write(frameOf('slow request'))
+    await service.untilBegun(1)
+    await Promise.all([listener.part(() => true), once(client, 'end')])
+    assert.equal(service.asked.length, 1)
   })
 
   it('of localhost has one port in every family of this machine', async () => {

@@ -7,14 +7,14 @@ import { type Clock, sleep } from '../../io/clock.ts'
 export interface Parting {
   readonly isOpen: boolean
   /** Milliseconds without a request; 0 while one is arriving, in flight or being answered. */
-  readonly quietMs: number
+  readonly idleMs: number
   readonly hasRequestInFlight: boolean
   endOutput(): void
 }
 
 const checkMs = 5
-/** A client that has been quiet for this long is probably not encoding a request. */
-const quietMsMin = 20
+/** A client that has been idle for this long is probably not encoding a request. */
+const idleMsMin = 20
 /** After that a client counts as one that never pauses. It is safest while it waits for a response, though it then sends that request twice. */
 const pauseMsMax = 1000
 const partingMsMax = 2000
@@ -24,7 +24,7 @@ export async function part(connections: readonly Parting[], clock: Clock): Promi
   const sending = new Set(connections)
   for (let ms = 0; ms < partingMsMax && connections.some(one => one.isOpen); ms = clock.monotonicMs() - beganMs) {
     for (const one of sending) {
-      if (one.quietMs < quietMsMin && !(ms >= pauseMsMax && one.hasRequestInFlight)) continue
+      if (one.idleMs < idleMsMin && !(ms >= pauseMsMax && one.hasRequestInFlight)) continue
       sending.delete(one)
       one.endOutput()
     }
