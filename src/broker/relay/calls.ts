@@ -32,11 +32,20 @@ export interface RelayCallsParts extends OutboxParts {
   readonly serve: Serve
 }
 
+interface CallOptions {
+  readonly timeoutMs: number
+  readonly kind: 'call' | 'ordered' | 'direct'
+  /** A node that stops waits for its response, because the client would take the lack of it badly. */
+  readonly delaysStop?: boolean
+}
+
 interface Waiting {
   readonly to: NodeId
   readonly incarnation: number | undefined
   readonly resolve: (response: Rope | typeof unsent | null) => void
   readonly timer: Timer
+  /** Null unless it delays a stop. */
+  readonly awaited: Promise<unknown> | null
 }
 
 const waitingMax = 100_000
@@ -83,7 +92,7 @@ export class RelayCalls {
     to: NodeId,
     api: A,
     body: Draft<A['request']>,
-    { timeoutMs, kind }: { readonly timeoutMs: number; readonly kind: 'call' | 'ordered' | 'direct' },
+    { timeoutMs, kind, delaysStop = false }: CallOptions,
   ): Promise<Body<A['response']> | typeof unsent | null> {
     const { clock, storage, nextId } = this.#parts
     const whole = encodeRequest(api, 0, { correlationId: 0, clientId: null }, body)
@@ -92,7 +101,8 @@ export class RelayCalls {
     const id = nextId()
     const { promise, resolve } = Promise.withResolvers<Rope | typeof unsent | null>()
     const incarnation = storage.nodes().find(({ nodeId }) => nodeId === to)?.incarnation
-    this.#waiting.set(id, { to, incarnation, resolve, timer: clock.setTimer(timeoutMs, () => this.#settle(id, null)) })
+    const timer = clock.setTimer(timeoutMs, () => this.#settle(id, null))
+    this.#waiting.set(id, { to, incarnation, resolve, timer, awaited: delaysStop ? promise : null })
     const onDone = (fate: Fate) => {
       this.#noteFate(to, fate)
       if (fate !== 'arrived') this.#settle(id, fate === 'unsent' ? unsent : null)
@@ -125,6 +135,12 @@ export class RelayCalls {
     const turn = isOrdered ? this.#begun.get(from) : undefined
     const begun = Promise.all([loading, turn]).then(([bytes]) => this.#take(from, frames, bytes))
     if (isOrdered) this.#begun.set(from, begun)
+  }
+
+  /** Waits for the responses to the calls that delay a stop. */
+  async finish(waitMs: number): Promise<void> {
+    const awaited = [...this.#waiting.values()].flatMap(one => one.awaited ?? [])
+    if (awaited.length > 0) await within(this.#parts.clock, waitMs, Promise.all(awaited))
   }
 
   close(): void {

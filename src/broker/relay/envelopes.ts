@@ -25,15 +25,20 @@ const connectionsMax = 10_000
 const followMsMax = 3000
 const retryMs = 20
 
+export interface EnvelopeParts {
+  readonly calls: () => RelayCalls
+  readonly nextId: () => number
+  /** False when clients had better try another node. */
+  readonly mayWait: () => boolean
+}
+
 /** The side of the node that the client talks to. */
 export class Envelopes {
-  readonly #calls: () => RelayCalls
-  readonly #nextId: () => number
+  readonly #parts: EnvelopeParts
   readonly #ids = new WeakMap<ConnectionContext, number>()
 
-  constructor(calls: () => RelayCalls, nextId: () => number) {
-    this.#calls = calls
-    this.#nextId = nextId
+  constructor(parts: EnvelopeParts) {
+    this.#parts = parts
   }
 
   /** All parts are on their way before the first wait, so a connection's requests begin in order at each node. */
@@ -56,28 +61,32 @@ export class Envelopes {
     const untilMs = clock.monotonicMs() + followMsMax
     for (let to = first; ; to = route.partsOf(request, context)[0]?.[0] as NodeId) {
       const isHere = to === storage.nodeId
-      const response = await (isHere ? plain.handle(request, context) : this.#send(to, plain.api, request, context))
-      if (response === null || route.hasMoved?.(response) !== true || storage.isCutOff === true) return response
+      if (!isHere && !takesForwarded(storage, to)) return null
+      const response = await (isHere
+        ? plain.handle(request, context)
+        : this.#send(to, plain.api, route, request, context))
+      const isMoving = route.hasMoved !== undefined && (response === null || route.hasMoved(response))
+      if (!isMoving || !this.#parts.mayWait()) return response
       await sleep(clock, retryMs)
       if (clock.monotonicMs() >= untilMs || context.connection.signal.aborted) return response
     }
   }
 
   /** Null without a response. The request may have been carried out all the same, as when a coordinator dies. */
-  async #send(to: NodeId, api: Api, body: Request, context: RequestContext): Promise<Answer<Api>> {
+  async #send(to: NodeId, api: Api, route: Enveloped, body: Request, context: RequestContext): Promise<Answer<Api>> {
     const { connection, principal, clientId, version, deadlineMs, parts } = context
-    if (!takesForwarded(parts.storage, to)) return null
-    const id = this.#ids.get(connection) ?? this.#nextId()
+    const id = this.#ids.get(connection) ?? this.#parts.nextId()
     this.#ids.set(connection, id)
     const request = withoutLength(encodeRequest(api, version, { correlationId: 0, clientId }, body))
     const { alias = null, clientHost } = connection
-    const how = { timeoutMs: Math.max(deadlineMs - parts.clock.monotonicMs(), 0), kind: 'direct' } as const
-    const told = await this.#calls().call(
-      to,
-      envelopeApi,
-      { connection: id, principal, alias, clientHost, request },
-      how,
-    )
+    const how = {
+      timeoutMs: Math.max(deadlineMs - parts.clock.monotonicMs(), 0),
+      kind: 'direct',
+      delaysStop: route.hasMoved !== undefined,
+    } as const
+    const told = await this.#parts
+      .calls()
+      .call(to, envelopeApi, { connection: id, principal, alias, clientHost, request }, how)
     if (told === null || told === unsent || told.response === null) return null
     return decodeResponse(api, version, told.response).body
   }

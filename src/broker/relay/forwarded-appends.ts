@@ -1,7 +1,6 @@
 /** Produce on the node that a client talks to: each batch is appended here or forwarded to the leader, through its `AppendQueue`. */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import type { Rope } from '../../base/rope.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { type BatchHeader, logAppendTimeBit, readBatchHeaderOfRope, stampCreateTime } from '../../wire/record-batch.ts'
 import { appendProduced, noPartition, notLeaderYet, type ProducedBatch } from '../records/append.ts'
@@ -35,7 +34,6 @@ export class ForwardedAppends {
   forwardedCount = 0
   readonly #parts: ForwardingParts
   readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
-  readonly #underWay = new Set<Promise<unknown>>()
 
   constructor(parts: ForwardingParts) {
     this.#parts = parts
@@ -51,11 +49,6 @@ export class ForwardedAppends {
       attempt: inRound => this.#attempt(batch, inRound, context),
       restore: () => records !== null && restore(records, header),
     })
-  }
-
-  /** Waits for the outcomes of the batches that are at other nodes now. */
-  async settled(waitMs: number): Promise<void> {
-    if (this.#underWay.size > 0) await within(this.#parts.clock, waitMs, Promise.allSettled(this.#underWay))
   }
 
   #queueOf(connection: ConnectionContext, partition: PartitionStore): AppendQueue {
@@ -102,9 +95,8 @@ export class ForwardedAppends {
       mayWait: order.mayWait === true,
     }
     const kind = isAcrossZones ? 'ordered' : 'direct'
-    const calling = this.#parts.calls().call(round.leader, relayedAppendApi, request, { timeoutMs, kind })
-    this.#underWay.add(calling)
-    const response = await calling.finally(() => this.#underWay.delete(calling))
+    const how = { timeoutMs, kind, delaysStop: true } as const
+    const response = await this.#parts.calls().call(round.leader, relayedAppendApi, request, how)
     if (response === null || response === unsent) return response === null ? noResponse : unreachable
     const outcome = outcomeOf(response)
     if (outcome.error === 'NONE') this.forwardedCount++

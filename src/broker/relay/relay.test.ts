@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import { Forwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -112,6 +113,26 @@ describe('a broker that does not lead a partition', () => {
     assert.deepEqual((await producing).errors, ['NONE', 'NONE', 'NONE'])
     await cluster.stop(slow)
     assert.equal(await isResent(), false)
+  })
+
+  it("carries a transaction's requests to its coordinator, also while it has no connection to it", async t => {
+    await using cluster = await withTopic({ hostOf })
+    const transactionalId = 'tx'
+    const find = () => cluster.node(1).ask(apis.findCoordinator, 3, { key: transactionalId, keyType: 1 })
+    let found = await find()
+    while (found.errorCode !== 0) found = await find()
+    const init = () =>
+      cluster.node(found.nodeId).ask(apis.initProducerId, 4, { transactionalId, transactionTimeoutMs: 60_000 })
+    let self = await init()
+    while (self.errorCode !== 0) self = await init()
+    const { ask, engine } = cluster.node((found.nodeId % 3) + 1)
+    await engine.catchUp()
+    const asked = { transactionalId, producerId: self.producerId, producerEpoch: self.producerEpoch }
+    assert.equal(errorIn(await ask(apis.addOffsetsToTxn, 3, { ...asked, groupId: 'g' })), 'NONE')
+    const tell = t.mock.method(Forwarder.prototype, 'tellNode')
+    tell.mock.mockImplementationOnce(async () => 'unsent')
+    assert.equal(errorIn(await ask(apis.endTxn, 3, { ...asked, committed: false })), 'NONE')
+    assert.ok(tell.mock.callCount() > 1)
   })
 
   it('keeps the batch while it has no connection to the leader', async t => {

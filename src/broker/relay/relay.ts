@@ -42,7 +42,7 @@ const tellAgainMs = 10_000
 const unreachableMsMax = 5000
 /** How long a node that is cut off still answers a connection's other requests: the command line asks it what is wrong. */
 const cutOffGraceMs = 5000
-/** How long a node that stops waits for the outcomes of the batches that it has forwarded. */
+/** How long a node that stops waits for the outcomes of what it has forwarded for producers. */
 const closingMsMax = 5000
 
 export class Relay implements Relaying {
@@ -68,7 +68,7 @@ export class Relay implements Relaying {
     const nextId = () => this.#nextId()
     const mayWait = () => !this.#isClosed && storage.isCutOff !== true
     this.#appends = new ForwardedAppends({ storage, clock, calls, nextRoundId: nextId, mayWait })
-    this.#envelopes = new Envelopes(calls, nextId)
+    this.#envelopes = new Envelopes({ calls, nextId, mayWait })
     const receive = handler({
       api: deliverApi,
       handle: delivery => {
@@ -167,7 +167,7 @@ export class Relay implements Relaying {
   }
 
   async close(): Promise<void> {
-    await this.#appends.settled(closingMsMax)
+    await this.#madeCalls?.finish(closingMsMax)
     this.#isClosed = true
     this.#reads?.close()
     this.#madeCalls?.close()
