@@ -152,6 +152,11 @@ describe('a length that cannot be', () => {
     assert.equal(framesOf([frameOf(Buffer.alloc(1000))], new FrameReader(strict)).length, 1)
   })
 
+  test('the PROXY protocol of a load balancer is named', () => {
+    for (const header of ['PROXY TCP4 ', '\r\n\r\n\0\r\nQUIT\n'])
+      assert.throws(() => framesOf([Buffer.from(header)], new FrameReader(strict)), /PROXY protocol.*send-proxy/)
+  })
+
   test('an HTTP request and a TLS hello are refused at once', () => {
     const kafka = { bytesMin: 8, bytesMax: 100 * 1024 * 1024 }
     for (const hello of ['GET / HTTP/1.1\r\n', '\x16\x03\x01\x02\x00\x01\x00\x01']) {

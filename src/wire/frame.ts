@@ -231,5 +231,8 @@ export function writeFrame(write: (to: WireWriter) => void, capacity?: number): 
 function tooLong(length: number, bytesMax: number): string {
   // A handshake, and a version of TLS.
   if (length >>> 16 === 0x1603) return 'it uses TLS, and this port does not (security.protocol=PLAINTEXT)'
+  // `PROX` in version 1, and two line ends in version 2.
+  if (length === 0x50524f58 || length === 0x0d0a0d0a)
+    return 'a load balancer sends the PROXY protocol, which is not supported (turn off send-proxy)'
   return `a frame of ${length} bytes is longer than the limit of ${bytesMax}`
 }

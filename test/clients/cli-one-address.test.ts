@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { startBroker } from '../../src/index.ts'
 import { TcpBalancer } from '../../src/platform/sockets/tcp-balancer.ts'
 import { connect } from '../../src/queue.ts'
 import { Cli } from '../support/cli.ts'
@@ -113,6 +114,17 @@ describe('the command line at one address', () => {
     tunnel.targets = () => [{ host: 'localhost', port: cluster.node((controller % 3) + 1).kafka }]
     // The advertised address still leads there.
     await run(`store sweep -b localhost:${tunnel.port}`)
+  })
+
+  it('is not healthy when the address also leads to another cluster', async () => {
+    await using stranger = await startBroker()
+    await using balancer = await TcpBalancer.open({ host: 'localhost', port: 0, portOption: 'port' })
+    const ports = [
+      ...Array.from(cluster.nodes.values(), ({ kafka }) => kafka),
+      Number(stranger.bootstrap.split(':').at(-1)),
+    ]
+    balancer.targets = () => ports.map(port => ({ host: 'localhost', port }))
+    assert.match(await refusal(`cluster health -b localhost:${balancer.port}`), /^[1-9].* leads to two clusters/)
   })
 
   it('backs up a node at its own address only', async () => {

@@ -116,7 +116,7 @@ export function urlOf(address: Address): string {
 function noAnswer(url: string, error: unknown): string {
   const codes = everyError(error).map(each => (each as { code?: unknown }).code)
   const why = codes.includes('ECONNREFUSED') ? `nothing is listening at ${url}` : `${url} does not respond`
-  return `${why}: ${notOffered}`
+  return `${why}; give the broker’s HTTP address with --http HOST:PORT`
 }
 
 function parsed(text: string): unknown {

@@ -1,14 +1,17 @@
 /** Commands on a shared listener. Metadata names one broker there, and a load balancer may give each connection to another node. */
+import { exitCodes } from '../../base/errors.ts'
 import { listNodesApi } from '../../broker/internal/list-nodes.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import type { Address } from '../../platform/sockets/address.ts'
+import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { CliError } from '../terminal/failure.ts'
 import { type Asking, withBroker } from './broker-ask.ts'
 
 /** A balancer that chooses among nine nodes at random misses a given one in less than 1 % of such series. */
 const connectionsMax = 40
 /** Enough to meet a second node. */
 const samplesMax = 12
+const checkMsMax = 1000
 
 /** The cluster's id and the advertised address; null where the listener is not shared. */
 export async function sharingAt(address: Address): Promise<{ clusterId: string | null; advertised: Address } | null> {
@@ -26,6 +29,40 @@ export async function isOneAddress(address: Address): Promise<boolean> {
   const met = new Set<number>()
   for (let sample = 0; sample < samplesMax && met.size < 2; sample++) met.add(await withBroker(address, nodeIdOf))
   return met.size > 1
+}
+
+/**
+ * No broker can notice that a load balancer also leads to another cluster, or that its own address leads to another node. An address that does
+ * not respond proves nothing: it may be meant for another network.
+ */
+export async function checkAddresses(address: Address): Promise<void> {
+  const tryAt = <T>(at: Address, task: (broker: Asking) => Promise<T>) =>
+    withBroker(at, task, checkMsMax).catch(() => null)
+  const metadataAt = () => tryAt(address, broker => broker.ask(apis.metadata, 2, { topics: [] }))
+  const first = await metadataAt()
+  if (first === null) return
+  for (let sample = 1; sample < samplesMax; sample++) {
+    const next = await metadataAt()
+    if (next === null) break
+    if (next.clusterId === first.clusterId) continue
+    const fact = `${addressText(address)} leads to two clusters, ${first.clusterId} and ${next.clusterId}, and clients write to either`
+    throw new CliError(
+      exitCodes.unhealthy,
+      `${fact}; take the wrong broker out of the load balancer, and keep its data`,
+    )
+  }
+  const checks = (first.brokers.length > 1 ? first.brokers : []).map(async broker => {
+    const met = (await tryAt(broker, nodeIdOf)) ?? -1
+    return met < 0 || met === broker.nodeId
+      ? []
+      : `node ${broker.nodeId} advertises ${addressText(broker)}, which leads to node ${met}`
+  })
+  const wrong = (await Promise.all(checks)).flat()
+  if (wrong.length > 0)
+    throw new CliError(
+      exitCodes.unhealthy,
+      `${wrong.join('; ')}; consumers cannot work until the proxy or --advertise is corrected`,
+    )
 }
 
 /** Connects to a shared listener until a wanted node responds, and runs `task` on that connection. Null where none did. */

@@ -1,9 +1,12 @@
 /** `cluster info` and `cluster health`: what `/api/v1/cluster` of any node says, for people and scripts. */
 import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
+import type { Address } from '../../platform/sockets/address.ts'
 import { askUntil } from '../client/ask-until.ts'
+import { parseBrokers } from '../client/brokers.ts'
 import { findHttpDoor } from '../client/http-address.ts'
 import { askApi, isObject, refuseAnotherBroker } from '../client/http-api.ts'
+import { checkAddresses } from '../client/one-address.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, type Json, paint, printable, show, tableOf } from '../terminal/output.ts'
@@ -74,6 +77,7 @@ export function clusterText(cluster: ClusterFacts): string {
 }
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {
+  if (flags.http === undefined) await checkAddresses(parseBrokers(flags.brokers)[0] as Address)
   const cluster = await askUntil(
     flags.wait ?? 0,
     () => askCluster(flags),
