@@ -4,7 +4,7 @@ import { it, type TestContext } from 'node:test'
 import { Kafka, logLevel } from 'kafkajs'
 import { sharedBrokerId } from '../../src/cluster/shared-address.ts'
 import { startHaproxy } from '../support/haproxy.ts'
-import { createTopic, lineOf, Producers, topic, waitMsMax } from '../support/js-producers.ts'
+import { createTopic, lineOf, Producers, smallInternalTopics, topic, waitMsMax } from '../support/js-producers.ts'
 import { leave, runOn } from '../support/kafkajs.ts'
 import { type Machine, Machines } from '../support/machines.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -13,8 +13,6 @@ import { skipWithout } from '../support/tools.ts'
 import { eventually } from '../support/waiting.ts'
 
 const skip = skipWithout('haproxy')
-/** With the default of 50 each, most of the test's time goes into their failovers. */
-const set = { 'offsets.topic.num.partitions': 3, 'transaction.state.log.num.partitions': 3 }
 
 it('a rolling restart behind haproxy loses no record', { skip }, t => stopEachNode(t, node => node.process.stop()))
 
@@ -24,7 +22,12 @@ async function stopEachNode(t: TestContext, stop: (node: Machine) => Promise<unk
   await using dir = await tempDir()
   const port = await steadyPort()
   const address = `127.0.0.1:${port}`
-  await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set, flags: ['--advertise', address] })
+  await using cluster = await Machines.start({
+    dir: dir.path,
+    canBeCut: false,
+    set: smallInternalTopics,
+    flags: ['--advertise', address],
+  })
   const nodePorts = cluster.nodes.map(node => node.port)
   await using _haproxy = await startHaproxy(dir.path, port, nodePorts)
   await createTopic(cluster)

@@ -17,6 +17,9 @@ export const partitions = Array.from({ length: 12 }, (_, partition) => partition
 /** Only ends a wait that hangs. */
 export const waitMsMax = 90_000
 
+/** Broker configs. Creating and moving 50 partitions each would keep the nodes of a slow machine busy for seconds. */
+export const smallInternalTopics = { 'offsets.topic.num.partitions': 3, 'transaction.state.log.num.partitions': 3 }
+
 /** Keys of this many records reach every partition, with the partitioners of both libraries. */
 const recordsPerSend = 60
 
