@@ -48,6 +48,8 @@ export interface AgentProgram {
   readonly isUnhurried?: true
   /** The harness asks an agent only for the new group protocols that are listed here. */
   readonly speaks?: readonly NewProtocol[]
+  /** The library loses or fails a call for several partitions when one of several brokers stops. See `Stage.callsAcrossKill`. */
+  readonly mishandlesFailover?: true
   readonly command: readonly [string, ...string[]]
   readonly cwd?: string
   readonly env?: Readonly<Record<string, string>>

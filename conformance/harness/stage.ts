@@ -2,6 +2,7 @@
  * What a scenario plays on: the client's agents, the broker, topics with names of their own, and steps, of which a client may
  * leave out those that its library has no way for.
  */
+import { byPartition } from '../../test/support/kafkajs.ts'
 import { Agent, Unsupported } from './agent.ts'
 import { type Broker, bootstrapOf } from './broker.ts'
 import type { AgentProgram } from './language.ts'
@@ -116,6 +117,12 @@ export class Stage implements AsyncDisposable {
     const topic = unique(name)
     await (await this.helper()).ask('createTopic', { topic, partitions, configs })
     return topic
+  }
+
+  /** The calls in which the client writes these records while a node is killed: one, unless it cannot do that with several brokers. */
+  callsAcrossKill<T extends { readonly partition: number }>(records: T[]): T[][] {
+    const seesOneBroker = this.broker.isCluster !== true || this.broker.directPort !== undefined
+    return this.client.program.mishandlesFailover && !seesOneBroker ? byPartition(records) : [records]
   }
 
   /** Whether it was done: false where the client has no way to, which is noted. */

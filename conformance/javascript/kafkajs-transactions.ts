@@ -1,7 +1,7 @@
 /** Transactions of kafkajs: one producer that is asked step by step, and the loop that its documentation shows. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import kafkajs, { type Kafka, type Producer, type Transaction } from 'kafkajs'
-import { runOn, sendByPartition } from '../../test/support/kafkajs.ts'
+import { runOn } from '../../test/support/kafkajs.ts'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { rangeAssigner } from './kafkajs-range.ts'
 import { StepwiseTransactions } from './stepwise-transactions.ts'
@@ -16,7 +16,7 @@ export class Transactions extends StepwiseTransactions<Kafka, Producer, Transact
   protected open = (kafka: Kafka, transactionalId: string) => connected(kafka, transactionalId, steppedMs)
   protected begin = (producer: Producer) => producer.transaction()
   protected send = (transaction: Transaction, { topic, records }: Fields<'writeInTransaction'>) =>
-    sendByPartition(transaction, { topic, acks: -1, messages: [...records] })
+    transaction.send({ topic, acks: -1, messages: [...records] })
   protected shut = (producer: Producer) => producer.disconnect()
 }
 

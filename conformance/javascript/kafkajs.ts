@@ -12,7 +12,7 @@ import kafkajs, {
   type Producer,
 } from 'kafkajs'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
-import { runOn, sendByPartition } from '../../test/support/kafkajs.ts'
+import { runOn } from '../../test/support/kafkajs.ts'
 import type { Codec, ConsumedRecord, Fields, Ok, ProduceRecord, Security } from '../harness/protocol.ts'
 import { registerCodecs } from './kafkajs-codecs.ts'
 import { Member } from './kafkajs-members.ts'
@@ -79,7 +79,7 @@ async function produce({ topic, codec, acks, idempotent, records }: Fields<'prod
   }))
   const sender = await producer(idempotent)
   try {
-    const sent = sendByPartition(sender, { topic, acks, timeout: giveUpMs, compression: codecTypes[codec], messages })
+    const sent = sender.send({ topic, acks, timeout: giveUpMs, compression: codecTypes[codec], messages })
     const answers = await inTime(giveUpMs, 'produce', sent)
     const next = new Map(answers.map(({ partition, baseOffset }) => [partition, Number(baseOffset ?? -1)]))
     return {
@@ -125,7 +125,7 @@ async function produceMany(fields: Fields<'produceMany'>): Promise<Ok<'produceMa
       partition: (from + i) % partitions,
       value: bulkValue(from + i, valueBytes),
     }))
-    await sendByPartition(sender, { topic, acks: -1, timeout: giveUpMs, compression: codecTypes[codec], messages })
+    await sender.send({ topic, acks: -1, timeout: giveUpMs, compression: codecTypes[codec], messages })
     acknowledged += size
   }
   return { acknowledged }

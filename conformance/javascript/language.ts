@@ -9,6 +9,7 @@ const { devDependencies } = JSON.parse(readFileSync(new URL('../../package.json'
 const agent = (client: string, program: string, source: string): AgentProgram => ({
   client,
   version: devDependencies[client] ?? null,
+  mishandlesFailover: true,
   command: [process.execPath, `${source}/${program}`],
 })
 

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type BaseOptions, FetchIsolationLevels, GenericError, Producer } from '@platformatic/kafka'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
-import { sendByPartition } from './platformatic-send.ts'
 import { StepwiseTransactions } from './stepwise-transactions.ts'
 
 const sessionMs = 6_000
@@ -18,7 +17,7 @@ export class Transactions extends StepwiseTransactions<BaseOptions, Producer, Tr
   protected begin = (producer: Producer) => producer.beginTransaction()
   protected send = (transaction: Transaction, { topic, records }: Fields<'writeInTransaction'>) => {
     const messages = records.map(({ partition, value }) => ({ topic, partition, value: Buffer.from(value) }))
-    return sendByPartition(transaction, { messages, acks: -1 })
+    return transaction.send({ messages, acks: -1 })
   }
   protected shut = (producer: Producer) => producer.close()
 }

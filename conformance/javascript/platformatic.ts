@@ -16,7 +16,6 @@ import {
 import type { ConsumedRecord, Fields, Ok, ProduceRecord, Security } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
 import { Member, rangeAssigner } from './platformatic-members.ts'
-import { sendByPartition } from './platformatic-send.ts'
 import { Transactions, transform } from './platformatic-transactions.ts'
 import { BulkCount, bulkValue, CannotDo, CodedError, type Handlers, inTime, serve } from './serve.ts'
 
@@ -45,8 +44,8 @@ async function withProducer<T>(use: (producer: Producer) => Promise<T>): Promise
 async function produce({ topic, codec, acks, idempotent, records }: Fields<'produce'>): Promise<Ok<'produce'>> {
   const messages = records.map(record => messageOf(topic, record))
   return await withProducer(async producer => {
-    const sent = sendByPartition(producer, { messages, compression: codec, acks: idempotent ? -1 : acks, idempotent })
-    const offsets = await inTime(giveUpMs, 'produce', sent)
+    const sent = producer.send({ messages, compression: codec, acks: idempotent ? -1 : acks, idempotent })
+    const { offsets = [] } = await inTime(giveUpMs, 'produce', sent)
     const next = new Map(offsets.map(({ partition, offset }) => [partition, Number(offset)]))
     return {
       offsets: records.map(({ partition }) => {
@@ -84,7 +83,7 @@ async function produceMany(fields: Fields<'produceMany'>): Promise<Ok<'produceMa
       const messages = Array.from({ length: size }, (_, i) =>
         messageOf(topic, { partition: (from + i) % partitions, value: bulkValue(from + i, valueBytes) }),
       )
-      await sendByPartition(producer, { messages, compression: codec, acks: -1, idempotent })
+      await producer.send({ messages, compression: codec, acks: -1, idempotent })
       acknowledged += size
     }
     return { acknowledged }

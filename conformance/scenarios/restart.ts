@@ -108,14 +108,17 @@ class Producing {
   async #one(agent: Agent): Promise<boolean> {
     const values = Array.from({ length: perRequest }, (_, i) => `${this.#requests}.${i}`)
     this.#requests++
+    const all = values.map((value, i) => ({ partition: i % partitions, value }))
     try {
-      await agent.ask('produce', {
-        topic: this.#topic,
-        codec: 'none',
-        acks: -1,
-        idempotent: this.isIdempotent,
-        records: values.map((value, i) => ({ partition: i % partitions, value })),
-      })
+      for (const records of this.#stage.callsAcrossKill(all)) {
+        await agent.ask('produce', {
+          topic: this.#topic,
+          codec: 'none',
+          acks: -1,
+          idempotent: this.isIdempotent,
+          records,
+        })
+      }
       for (const value of values) this.acknowledged.add(value)
       return true
     } catch (error) {

@@ -51,7 +51,9 @@ export const transactions: Scenario = {
       stage.at = 'a restart within a transaction'
       await write('d')
       await stage.broker.restart()
-      await again(() => write('e'))
+      for (const part of stage.callsAcrossKill(records('e'))) {
+        await again(() => agent.ask('writeInTransaction', { topic, records: part }))
+      }
       await again(() => agent.ask('endTransaction', { commit: true }))
       await seen(stage, topic, ['a', 'c', 'd', 'e'])
     }

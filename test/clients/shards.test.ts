@@ -5,7 +5,7 @@ import { it } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
-import { sendByPartition } from '../support/kafkajs.ts'
+import { byPartition } from '../support/kafkajs.ts'
 import { clientOf, quick, readAs, send, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { runTidelog, Tidelog, type TidelogOptions } from '../support/tidelog.ts'
@@ -39,18 +39,18 @@ function isAlive(pid: number): boolean {
 }
 
 /** A record into each partition of a topic, by a client that goes on through failures as kafkajs does by default. */
-async function produce(tidelog: Tidelog, topic: string, values: readonly string[], during = async () => {}) {
+async function produce(tidelog: Tidelog, topic: string, values: readonly string[], kill?: () => Promise<void>) {
   const client = new Kafka({ brokers: addressesOf(tidelog), clientId: 'shards', logLevel: logLevel.NOTHING })
   const producer = client.producer({
     createPartitioner: Partitioners.DefaultPartitioner,
     retry: { retries: restartMsMax / 500, maxRetryTime: 500 },
   })
   await producer.connect()
-  const sent = values.map(value => {
+  const sent = values.map(async value => {
     const messages = Array.from({ length: partitions }, (_, partition) => ({ value, partition }))
-    return sendByPartition(producer, { topic, messages })
+    for (const part of kill ? byPartition(messages) : [messages]) await producer.send({ topic, messages: part })
   })
-  await during()
+  await kill?.()
   await Promise.all(sent)
   await producer.disconnect()
 }

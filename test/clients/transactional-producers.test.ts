@@ -8,7 +8,6 @@ import { type EachBatchPayload, Kafka, logLevel, type Producer } from 'kafkajs'
 import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
 import { atLeader } from '../support/at-leader.ts'
 import { Cli } from '../support/cli.ts'
-import { sendByPartition } from '../support/kafkajs.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
 import { readEnds } from '../support/read-committed.ts'
 import { TextClient } from '../support/text-client.ts'
@@ -69,7 +68,7 @@ for (const brokers of [1, 3]) {
           for (let isDone = false; !isDone; ) {
             const transaction = await producer.transaction()
             const messages = [0, 1].map(half => ({ key: `${value}-${half}`, value: `${value}-${half}` }))
-            for (const message of messages) await transaction.send({ topic: 'out', messages: [message] })
+            await transaction.send({ topic: 'out', messages })
             const partitions = [{ partition: batch.partition, offset: String(Number(offset) + 1) }]
             await transaction.sendOffsets({ consumerGroupId: 'loop', topics: [{ topic: batch.topic, partitions }] })
             isDone = ++tries % 3 !== 0
@@ -84,7 +83,7 @@ for (const brokers of [1, 3]) {
       await consumer.disconnect()
       const end = await producer.transaction()
       const ends = [0, 1, 2].map(partition => ({ partition, value: 'end' }))
-      await sendByPartition(end, { topic: 'out', messages: ends })
+      await end.send({ topic: 'out', messages: ends })
       await end.commit()
       await producer.disconnect()
 

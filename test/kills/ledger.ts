@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners, type Producer } from 'kafkajs'
 import type { Prng } from '../../src/base/prng.ts'
-import { sendByPartition } from '../support/kafkajs.ts'
+import { byPartition } from '../support/kafkajs.ts'
 import { spawnKcat } from '../support/kcat.ts'
 import { eventually } from '../support/waiting.ts'
 import { kcatPatience } from './cluster-readers.ts'
@@ -92,7 +92,7 @@ export class LedgerWriter {
     const transaction = await producer.transaction()
     const number = this.outcomes.push('aborted') - 1
     const messages = ledgerPartitions.map(partition => ({ partition, value: `${this.name} ${number}` }))
-    await sendByPartition(transaction, { topic: ledger, acks: -1, messages })
+    for (const part of byPartition(messages)) await transaction.send({ topic: ledger, acks: -1, messages: part })
     const topics = [{ topic: ledger, partitions: [{ partition: 0, offset: String(number) }] }]
     await transaction.sendOffsets({ consumerGroupId: this.name, topics })
     // Most faults should find a transaction open.

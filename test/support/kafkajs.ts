@@ -1,6 +1,6 @@
 /** What tests with kafkajs have to know of it. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Consumer, ConsumerRunConfig, Producer, ProducerRecord, RecordMetadata } from 'kafkajs'
+import type { Consumer, ConsumerRunConfig } from 'kafkajs'
 
 /** One that does not fetch any more has nothing to wait for. */
 const fetchMsMax = 5_000
@@ -52,16 +52,10 @@ export function usedSeedTooEarly(error: unknown): boolean {
 }
 
 /**
- * Sends the messages of one partition after those of the other. When one `send()` of kafkajs 2.2.4 goes to several brokers, and a partition
- * moves to one that has already responded, its retry leaves out that partition and reports success. That is so with any Kafka cluster.
+ * The records of each partition, for a `send()` of their own while a node stops and the client has an address for each node. When a
+ * partition moves to a broker that has already responded, the retry of kafkajs 2.2.4 leaves it out and reports success. @platformatic/kafka
+ * 2.12.1 retries the partitions of one broker together, and fails when they no longer share a leader. That is so with any Kafka cluster.
  */
-export async function sendByPartition(
-  sender: Pick<Producer, 'send'>,
-  record: ProducerRecord,
-): Promise<RecordMetadata[]> {
-  const responses: RecordMetadata[] = []
-  for (const messages of Map.groupBy(record.messages, ({ partition }) => partition).values()) {
-    responses.push(...(await sender.send({ ...record, messages })))
-  }
-  return responses
+export function byPartition<T extends { readonly partition: number }>(records: readonly T[]): T[][] {
+  return [...Map.groupBy(records, ({ partition }) => partition).values()]
 }
