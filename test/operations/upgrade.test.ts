@@ -7,6 +7,8 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { clusterIn } from '../released/cluster-contents.ts'
+import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
 import { type Machine, Machines } from '../support/machines.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
@@ -17,7 +19,13 @@ import { Program } from './program.ts'
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
-const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309'] : [UPGRADE_FROM]
+const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d'] : [UPGRADE_FROM]
+const todays = { program, under: [] }
+
+async function restart(node: Machine, options: Parameters<Machine['restart']>[0]): Promise<void> {
+  await node.restart(options)
+  await new Cli(`127.0.0.1:${node.port}`).text(['cluster', 'health', '--wait', '1m'])
+}
 
 for (const commit of commits)
   describe(`a cluster of ${commit}`, { skip: isHistoryMissing(commit) }, () => {
@@ -25,7 +33,6 @@ for (const commit of commits)
       await using source = await tempDir()
       await using dir = await tempDir()
       const earlier = { program: programOf(commit, source.path), under: [process.execPath] }
-      const todays = { program, under: [] }
       await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
       for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
       await cluster.startAll()
@@ -33,10 +40,6 @@ for (const commit of commits)
       await cli.text(['topic', 'create', 'orders', '--partitions', '3'])
       const config = { brokers: cluster.address.split(',') }
       await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
-      const restart = async (node: Machine, options: Parameters<Machine['restart']>[0]) => {
-        await node.restart(options)
-        await cli.text(['cluster', 'health', '-b', `127.0.0.1:${node.port}`, '--wait', '1m'])
-      }
 
       for (const node of cluster.nodes) await restart(node, todays)
       await restart(cluster.node(1), earlier)
@@ -48,12 +51,33 @@ for (const commit of commits)
     })
   })
 
+describe('a cluster of 001570d at feature level 12', { skip: isHistoryMissing('001570d') }, () => {
+  for (const sample of ['joined', 'stateless'] as const)
+    it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
+      await using source = await tempDir()
+      await using dir = await tempDir()
+      const earlier = { program: programOf('001570d', source.path), under: [process.execPath] }
+      await using cluster = await clusterIn(dir.path, sample)
+      for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
+      await cluster.startAll()
+      const cli = new Cli(cluster.address)
+      await cli.text(['cluster', 'health', '--wait', '1m'])
+      await leaveJobs(cluster.node(1).httpPort)
+      await cli.text(['topic', 'create', 'orders', '--partitions', '4'])
+      const config = { brokers: cluster.address.split(',') }
+      await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
+
+      for (const options of [todays, earlier]) for (const node of cluster.nodes) await restart(node, options)
+      await assertJobs(cluster.node(1).httpPort)
+      test.diagnostic(`${await service.stop()} records written and read`)
+    })
+})
+
 describe('a cluster of c701309', { skip: isHistoryMissing('c701309') }, () => {
   it('takes a fourth node once no running node has the old release', async () => {
     await using source = await tempDir()
     await using dir = await tempDir()
     const earlier = { program: programOf('c701309', source.path), under: [process.execPath] }
-    const todays = { program, under: [] }
     await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
     for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
     await cluster.startAll()
