@@ -2,6 +2,7 @@
  * The real process with a store that is wrong, away, silent, slow, killed or full, while kafkajs and kcat go on: what is refused, what waits, and that keys
  * are told to nobody.
  */
+import { freeze } from '../support/freeze.ts'
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -123,7 +124,7 @@ describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => 
     /** It works for a seventh of the time. */
     const slowFor = async (forMs: number) => {
       for (const untilMs = Date.now() + forMs; Date.now() < untilMs; await sleep(50)) {
-        server.signal('SIGSTOP')
+        await freeze(server.pid)
         await sleep(300)
         server.signal('SIGCONT')
       }
@@ -135,7 +136,7 @@ describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => 
     assert.ok((await firstOnDisk()) <= 1, 'local retention waits for the store')
     await server.restart()
     await sendFor(500)
-    server.signal('SIGSTOP')
+    await freeze(server.pid)
     await sendFor(1_500)
     server.signal('SIGCONT')
     await Promise.all([slowFor(1_500), sendFor(1_500)])

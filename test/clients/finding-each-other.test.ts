@@ -1,4 +1,5 @@
 /** Real processes that are far apart, come back at another address, or have a wrong clock. */
+import { freeze } from '../support/freeze.ts'
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -85,7 +86,7 @@ it('nodes that are short of CPU find each other again while clients keep diallin
     for (const { port } of cluster.nodes) for (let i = 0; i < 20; i++) dial(port)
     await eventually(waitMs, 'clients that keep the nodes busy', () => handshakes >= 6)
     const [first, second] = [cluster.node(1).process, cluster.node(2).process]
-    first.signal('SIGSTOP')
+    await freeze(first.pid)
     await second.logs(/lost the connection with another node/, waitMs)
     first.signal('SIGCONT')
     await second.logs(/lost the connection with another node.*connected with another node/s, waitMs)

@@ -1,4 +1,5 @@
 /** What can befall a cluster of three: each fault strikes, lasts for a while, and is over when its promise resolves. */
+import { freeze } from '../support/freeze.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../../src/base/prng.ts'
 import type { Cut } from '../support/link.ts'
@@ -35,7 +36,7 @@ export const faults: readonly Fault[] = [
       const node = prng.pick(nodes)
       const ms = prng.between(...frozenMs)
       note(`node ${node.nodeId} stands still for ${ms} ms`)
-      node.process.signal('SIGSTOP')
+      await freeze(node.process.pid)
       await sleep(ms)
       node.process.signal('SIGCONT')
     },

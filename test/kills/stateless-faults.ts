@@ -1,4 +1,5 @@
 /** What befalls a stateless cluster. Each fault returns when all nodes run again. */
+import { freeze } from '../support/freeze.ts'
 import { rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../../src/base/prng.ts'
@@ -18,7 +19,7 @@ export const statelessFaults: Readonly<Record<string, (scene: Scene) => Promise<
     await start(nodes)
   },
   'one is frozen': async ({ nodes: [node], prng }) => {
-    node.process.signal('SIGSTOP')
+    await freeze(node.process.pid)
     await sleep(prng.between(1000, 6000))
     node.process.signal('SIGCONT')
   },
@@ -28,7 +29,7 @@ export const statelessFaults: Readonly<Record<string, (scene: Scene) => Promise<
     await node.start()
   },
   'one is frozen while the wiped others restart the cluster': async ({ nodes: [frozen, ...others], prng }) => {
-    frozen.process.signal('SIGSTOP')
+    await freeze(frozen.process.pid)
     await wipe(others)
     await start(others)
     await sleep(prng.between(0, 2000))

@@ -1,4 +1,5 @@
 /** A real S3 server as an object store: the contract, and what only a server can do wrong. */
+import { freeze } from '../support/freeze.ts'
 import assert from 'node:assert/strict'
 import dns, { type LookupAddress } from 'node:dns'
 import { after, before, describe, it } from 'node:test'
@@ -99,7 +100,7 @@ describe('an S3 server', { skip: skipWithoutS3, timeout: 60_000 }, () => {
   it('may stop answering, be killed and come back', async () => {
     const store = await open(server.storeUrl('life'))
     await put(store, 'a', 'before')
-    server.signal('SIGSTOP')
+    await freeze(server.pid)
     await assert.rejects(put(store, 'b', 'nobody knows'), { code: 'STORE_UNKNOWN' })
     await assert.rejects(store.get('a', { last: 9 }), { code: 'STORE_UNKNOWN' })
     await server.kill()
