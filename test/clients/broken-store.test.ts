@@ -2,12 +2,13 @@
  * The real process with a store that is wrong, away, silent, slow, killed or full, while kafkajs and kcat go on: what is refused, what waits, and that keys
  * are told to nobody.
  */
-import { freeze } from '../support/freeze.ts'
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CarelessS3 } from '../support/careless-s3.ts'
+import { freeze } from '../support/freeze.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'

@@ -1,5 +1,5 @@
 /** Real processes that are far apart, come back at another address, or have a wrong clock. */
-import { freeze } from '../support/freeze.ts'
+
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -8,6 +8,7 @@ import { it } from 'node:test'
 import { connect } from 'node:tls'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { TestAuthority, tlsFlags } from '../support/certificates.ts'
+import { freeze } from '../support/freeze.ts'
 import { ask, json } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { Machines } from '../support/machines.ts'

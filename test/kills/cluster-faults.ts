@@ -1,7 +1,8 @@
 /** What can befall a cluster of three: each fault strikes, lasts for a while, and is over when its promise resolves. */
-import { freeze } from '../support/freeze.ts'
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../../src/base/prng.ts'
+import { freeze } from '../support/freeze.ts'
 import type { Cut } from '../support/link.ts'
 import type { Machine, Machines } from '../support/machines.ts'
 

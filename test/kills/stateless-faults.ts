@@ -1,8 +1,9 @@
 /** What befalls a stateless cluster. Each fault returns when all nodes run again. */
-import { freeze } from '../support/freeze.ts'
+
 import { rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../../src/base/prng.ts'
+import { freeze } from '../support/freeze.ts'
 import type { Machine } from '../support/machines.ts'
 import type { S3Server } from '../support/s3-server.ts'
 

@@ -1,9 +1,10 @@
 /** A real S3 server as an object store: the contract, and what only a server can do wrong. */
-import { freeze } from '../support/freeze.ts'
+
 import assert from 'node:assert/strict'
 import dns, { type LookupAddress } from 'node:dns'
 import { after, before, describe, it } from 'node:test'
 import { openStore } from '../../src/platform/store/open.ts'
+import { freeze } from '../support/freeze.ts'
 import { S3Server, s3Environment, skipWithoutS3, virtualDomain } from '../support/s3-server.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { put, storeContract, textOf } from './contract.ts'
