@@ -52,6 +52,7 @@ async function receive(port: number): Promise<void> {
           knownThrough: 1,
           full: [],
           wereFull: [],
+          withoutStore: [],
           balance: null,
         })
       } else if (message.type === 'chain' && message.message.type === 'append') {
@@ -114,6 +115,7 @@ async function measure(forMs: number): Promise<void> {
       sentAtMs: 1,
       isFull: false,
       wasFull: false,
+      lacksStore: false,
       totalBytes: 0,
       freeBytes: 0,
       load: null,

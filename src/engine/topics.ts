@@ -135,8 +135,8 @@ export class TopicAdmin {
   }
 
   get #view(): PlacementView {
-    const { metadata, roomOf } = this.#parts.node()
-    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, roomOf }
+    const { metadata, roomOf, lacksStore } = this.#parts.node()
+    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, roomOf, lacksStore }
   }
 }
 

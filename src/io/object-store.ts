@@ -64,8 +64,11 @@ export const keepsVersionsText =
 
 export interface ObjectStore {
   readonly traits?: StoreTraits | undefined
-  /** `onlyNew`: where the key is taken, nothing changes, and the answer is `exists`. A store may lack that: see `store check`. */
-  put(key: string, body: Rope, crc32c: number, onlyNew: boolean): Promise<'stored' | 'exists'>
+  /**
+   * `onlyNew`: where the key is taken, nothing changes, and the answer is `exists`. A store may lack that: see `store check`.
+   * `signal`: nobody wants the answer any more. A store that can stop sending rejects with `CLOSED`; the put may be done all the same.
+   */
+  put(key: string, body: Rope, crc32c: number, onlyNew: boolean, signal?: AbortSignal): Promise<'stored' | 'exists'>
   get(key: string, range: ObjectRange): Promise<ObjectBytes>
   /** Keys that begin with `folder` and come after `start`, 1000 at most. */
   list(folder: string, start: ListStart): Promise<ObjectPage>

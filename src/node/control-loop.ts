@@ -144,11 +144,12 @@ export class ControlLoop {
   #look(nowMs: number): void {
     this.#lookedMs = nowMs
     const { metadata, peer, ports } = this.#node
-    const { grantor, spaceOf } = this.#leases
+    const { grantor, spaceOf, lacksStore } = this.#leases
     const { isLeaving } = this.#ports
     const roomOf = (nodeId: NodeId) => this.#leases.roomOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, isLeaving, roomOf, spaceOf })
+    const ofNodes = { isLeaving, roomOf, spaceOf, lacksStore }
+    const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {
       // The metadata is what knows of the files of a deleted topic.

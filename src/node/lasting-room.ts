@@ -19,4 +19,9 @@ export class LastingRoom {
     this.#fullMs = nowMs
     return false
   }
+
+  /** It has not taken part since it last failed, and fails still: its wait begins anew, and is no longer for that. */
+  failsOn(nowMs: number): void {
+    this.#fullMs = nowMs
+  }
 }

@@ -2,7 +2,8 @@
  * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own with the Raft leader, and grants them while it leads.
  * What a grant says of the metadata's log is what leaders before this one may have acted on, too.
  *
- * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are. Once a second it adds its load.
+ * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are. So it is with a node that
+ * has lost the object store. Once a second it adds its load.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
@@ -45,6 +46,8 @@ export interface LeasePorts {
 }
 
 export class Leases {
+  /** Of this node. */
+  reachesStore = true
   readonly #node: NodeView
   readonly #proposals: Proposals
   readonly #ports: LeasePorts
@@ -53,6 +56,7 @@ export class Leases {
   /** Nodes whose disks are full, and those that have room again, but not for long; as far as this one has heard. */
   #full: readonly NodeId[] = []
   #wereFull: readonly NodeId[] = []
+  #withoutStore: readonly NodeId[] = []
   /** The end of the log when this node came to lead: leaders before it may have committed, and told, all of that. */
   #inheritedIndex = 0
   /** Nobody could take over from a node that is alone in its cluster: it needs no lease. */
@@ -115,7 +119,8 @@ export class Leases {
     if (this.#node.isLeader) this.#grant({ type: 'peerDown', nodeId, nowMs: this.#nowMs })
   }
 
-  takeRenewal(from: Peer, { incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes, load }: Renewal): void {
+  takeRenewal(from: Peer, renewal: Renewal): void {
+    const { incarnation, sentAtMs, isFull, wasFull, lacksStore, totalBytes, freeBytes, load } = renewal
     const { isLeader, metadata, peer, applied } = this.#node
     if (!isLeader || metadata.nodes.get(from.nodeId)?.incarnation !== incarnation) return
     this.#grant({ type: 'renewal', nodeId: from.nodeId, incarnation, nowMs: this.#nowMs })
@@ -125,16 +130,19 @@ export class Leases {
       return isOne ? [...others, from.nodeId] : others
     }
     this.#noteRoom(withSender(this.#full, isFull), withSender(this.#wereFull, wasFull))
+    this.#withoutStore = withSender(this.#withoutStore, lacksStore)
     const knownThrough = Math.max(applied, this.#inheritedIndex)
     const balance = load === null ? null : this.#ports.onLoad(from.nodeId, load)
     // A successor waits a session from its election, which may be just after this leader's last confirmation.
     const sinceMs = sentAtMs - this.#ports.unconfirmedMs()
-    const grant = { incarnation, sentAtMs: sinceMs, knownThrough, full: this.#full, wereFull: this.#wereFull, balance }
+    const ofNodes = { full: this.#full, wereFull: this.#wereFull, withoutStore: this.#withoutStore }
+    const grant = { incarnation, sentAtMs: sinceMs, knownThrough, ...ofNodes, balance }
     if (from.nodeId === peer.nodeId) this.granted(grant)
     else this.#node.tell(from.nodeId, { type: 'granted', ...grant })
   }
 
-  granted({ sentAtMs, knownThrough, full, wereFull, balance }: Grant): void {
+  granted({ sentAtMs, knownThrough, full, wereFull, withoutStore, balance }: Grant): void {
+    if (!this.#node.isLeader) this.#withoutStore = withoutStore
     if (balance !== null) this.#ports.meter.told(balance)
     if (!this.#node.isLeader) this.#noteRoom(full, wereFull)
     this.#hold({ type: 'granted', sentAtMs, knownThrough })
@@ -144,6 +152,8 @@ export class Leases {
     if (this.#full.includes(nodeId)) return 'none'
     return this.#wereFull.includes(nodeId) ? 'passing' : 'lasting'
   }
+
+  readonly lacksStore = (nodeId: NodeId): boolean => this.#withoutStore.includes(nodeId)
 
   readonly spaceOf = (nodeId: NodeId): Space | null => this.#spaces.get(nodeId) ?? null
 
@@ -171,7 +181,8 @@ export class Leases {
     const wasFull = !this.#ownRoom.look(isFull, sentAtMs) && !isFull
     const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
     const load = this.#ports.meter.report(sentAtMs)
-    const renewal = { incarnation: peer.incarnation, sentAtMs, isFull, wasFull, totalBytes, freeBytes, load }
+    const own = { isFull, wasFull, lacksStore: !this.reachesStore, totalBytes, freeBytes, load }
+    const renewal = { incarnation: peer.incarnation, sentAtMs, ...own }
     if (isLeader) this.takeRenewal(peer, renewal)
     else if (leader !== null) this.#node.tell(leader, { type: 'renew', ...renewal })
   }

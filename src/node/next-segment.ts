@@ -13,6 +13,7 @@ export interface Placing extends Pick<NodeView, 'metadata' | 'settings' | 'other
   /** The node is reachable and not about to stop. */
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly roomOf: (nodeId: NodeId) => Room
+  readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
 }
 
 /** Null when fewer nodes are alive than the topic needs in sync. `preferred` is the next writer, if possible. */
@@ -23,8 +24,8 @@ export function placeNextSegment(
   avoid: readonly NodeId[] = [],
   preferred: NodeId | null = rotatesTo(node, partition, reason),
 ): Placement | null {
-  const { metadata, isStaying: isLive, roomOf } = node
-  const wish = { metadata, partition, isLive, roomOf, avoid, reason }
+  const { metadata, isStaying: isLive, roomOf, lacksStore } = node
+  const wish = { metadata, partition, isLive, roomOf, lacksStore, avoid, reason }
   return placeNext(preferred === null ? wish : { ...wish, preferred })
 }
 

@@ -252,6 +252,13 @@ export class Node implements NodeView {
 
   readonly roomOf = (nodeId: NodeId): Room => this.#leases.roomOf(nodeId)
 
+  /** It has said that it cannot write to the object store, and that other nodes can. */
+  readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
+
+  noteStoreReach(reachesStore: boolean): void {
+    this.#leases.reachesStore = reachesStore
+  }
+
   // ── its life
 
   /** Nothing happens before this. */

@@ -172,6 +172,7 @@ const ownMessages: Fields<OwnMessage> = {
     sentAtMs: fc.double({ min: 0, noNaN: true }),
     isFull: fc.boolean(),
     wasFull: fc.boolean(),
+    lacksStore: fc.boolean(),
     totalBytes: fc.nat(),
     freeBytes: fc.nat(),
     load: fc.option(
@@ -189,6 +190,7 @@ const ownMessages: Fields<OwnMessage> = {
     sentAtMs: fc.double({ noNaN: true }),
     knownThrough: count,
     full: fc.array(nodeId, { maxLength: 3 }),
+    withoutStore: fc.array(nodeId, { maxLength: 3 }),
     wereFull: fc.array(nodeId, { maxLength: 3 }),
     balance: fc.option(
       fc.record({

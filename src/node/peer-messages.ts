@@ -31,6 +31,8 @@ export type PeerMessage =
       readonly sentAtMs: number
       readonly isFull: boolean
       readonly wasFull: boolean
+      /** It cannot write to the object store, and other nodes can. */
+      readonly lacksStore: boolean
       /** Of its disk; 0 where that is not known. */
       readonly totalBytes: number
       readonly freeBytes: number
@@ -49,6 +51,8 @@ export type PeerMessage =
       readonly knownThrough: number
       readonly full: readonly NodeId[]
       readonly wereFull: readonly NodeId[]
+      /** All nodes that report `lacksStore`. */
+      readonly withoutStore: readonly NodeId[]
       /** In response to a load report. */
       readonly balance: BalanceStatus | null
     }

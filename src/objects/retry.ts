@@ -36,3 +36,17 @@ export function retryingStore(store: ObjectStore, wait: Wait): ObjectStore {
 
 /** Wrong credentials, or a wrong bucket or folder: a start does not wait for these. */
 export const needsOperator = ({ code }: TidelogError): boolean => code === 'STORE_DENIED' || code === 'STORE_UNFIT'
+
+export type Sleep = (waitMs: number) => Promise<void>
+
+/** Google Cloud Storage and Cloudflare R2 allow one write a second to a key. */
+export const keyPauseMs = 1100
+const patientAttemptsMax = 3
+
+/** For checks of a store: one refusal or lost response is no verdict, and a store that stays away does not keep them waiting. */
+export function patiently<T>(ask: () => Promise<T>, sleep: Sleep): Promise<T> {
+  let attempts = 0
+  return askAgain(ask, (_, error) =>
+    needsOperator(error) || ++attempts === patientAttemptsMax ? Promise.reject(error) : sleep(keyPauseMs),
+  )
+}

@@ -37,11 +37,21 @@ const allGood = {
   'no versions': true,
 }
 
-async function findingsAt(url: string) {
-  const store = await openStore(url, s3Environment)
+async function findingsAt(url: string, pause = async (_: number) => {}) {
+  const store = await openStore(url, s3Environment, { limits: { baseMs: 2000, perMebibyteMs: 0 } })
   assert.ok(store !== null)
-  const findings = await checkStore(store).finally(() => store.close())
+  const findings = await checkStore(store, pause).finally(() => store.close())
   return new Map(findings.map(({ what, isGood, sentence }) => [what as string, isGood ? 'good' : sentence]))
+}
+
+/** The server's time passes only in the pauses of a check. */
+function pausesOf(s3: CarelessS3) {
+  let nowMs = 0
+  s3.nowMs = () => nowMs
+  return async (waitMs: number) => {
+    await turn()
+    nowMs += waitMs
+  }
 }
 
 describe('the check of a store', () => {
@@ -63,6 +73,43 @@ describe('the check of a store', () => {
     }))
     assert.deepEqual(results, { ...allGood, 'only new': false })
   })
+
+  for (const [name, habits, query] of [
+    ['allows one write a second to a key', { keyPauseMs: 1000 }, ''],
+    ['is Google Cloud Storage', { keyPauseMs: 1000, isGoogle: true }, '&provider=gcs'],
+    ['does not implement checksums', { refusesChecksums: true }, ''],
+  ] as const) {
+    it(`passes a store that ${name}, also at a start`, async () => {
+      await using s3 = await CarelessS3.start({ isAtomic: true, ...habits })
+      const store = (await openStore(s3.storeUrl + query, s3Environment)) as ObjectStore
+      const pause = pausesOf(s3)
+      const findings = await findingsAt(s3.storeUrl + query, pause)
+      await checkReadsBack(store, pause)
+      await store.close()
+      for (const what of ['reads back', 'only new', 'deletes']) assert.equal(findings.get(what), 'good')
+      assert.deepEqual([...s3.objects.keys()], [])
+    })
+  }
+
+  for (const [name, habits, sentence] of [
+    ['ignores the condition, and lets one racer through', { conditions: 'ignored', keyPauseMs: 1000 }, /second put/],
+    ['is Google Cloud Storage behind another name', { isGoogle: true, keyPauseMs: 1000 }, /second put/],
+    ['does not implement the condition', { conditions: 'not implemented' }, /such a put fails.*NotImplemented/],
+  ] as const) {
+    it(`finds out a store that ${name}`, async () => {
+      await using s3 = await CarelessS3.start({ isAtomic: true, ...habits })
+      assert.match((await findingsAt(s3.storeUrl, pausesOf(s3))).get('only new') ?? '', sentence)
+    })
+  }
+
+  for (const lost of ['done', 'undone'] as const) {
+    it(`takes no verdict from the first racer's put, which is ${lost} and gets no response`, async () => {
+      await using s3 = await CarelessS3.start({ isAtomic: true })
+      let racers = 0
+      s3.loses = (_, key) => (key.includes('race') && ++racers === 1 ? lost : null)
+      assert.equal((await findingsAt(s3.storeUrl)).get('only new'), 'good')
+    })
+  }
 
   it('finds out that nobody looks at checksums', async () => {
     const results = await resultsOf(sound => ({

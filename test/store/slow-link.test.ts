@@ -1,4 +1,5 @@
 /** A request to an S3 server fails after silence, never for its duration. Time is virtual; the sockets are real. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -6,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { describe, it, type TestContext } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ropeOf } from '../../src/base/rope.ts'
+import { withSecondAttempts } from '../../src/objects/second-attempts.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { ManualClock } from '../../src/sim/fakes/clock.ts'
 import { s3Environment } from '../support/s3-server.ts'
@@ -58,6 +60,21 @@ describe('a slow link to the store', { timeout: 50_000 }, () => {
     await nextRequest()
     while (clock.pendingTimers > 0) await clock.run(130_000)
     await failed
+  })
+
+  it('sends an upload without a response again, and closes the connection of the first', async t => {
+    const { store, clock, nextRequest } = await linked(t)
+    const stored = put(withSecondAttempts(store, clock), 'a', ropeOf(Buffer.alloc(1_000_000)))
+    const [first] = await nextRequest()
+    await first.toArray()
+    const [closed, again] = [once(first.socket, 'close'), nextRequest()]
+    await clock.run(1000)
+    const [second, response] = await again
+    assert.equal(Buffer.concat(await second.toArray()).length, 1_000_000)
+    response.end()
+    assert.equal(await stored, 'stored')
+    await closed
+    assert.equal(clock.pendingTimers, 0)
   })
 
   for (const [name, range] of [

@@ -20,6 +20,17 @@ export class CarelessS3 implements AsyncDisposable {
   sendsVersionIds = false
   /** Of several puts of a new object only one succeeds. */
   isAtomic = false
+  /** As a server from before conditional writes, or one that says so. */
+  conditions: 'heeded' | 'ignored' | 'not implemented' = 'heeded'
+  /** Refuses any write to a key, also a delete or one that would fail, within so long after the one before. */
+  keyPauseMs = 0
+  nowMs = () => performance.now()
+  /** As Google documents its XML API: a condition of its own, no mix of its headers with Amazon's, and one delete at a time. */
+  isGoogle = false
+  refusesChecksums = false
+  /** The request is read, and gets no response. With `done` it takes effect. */
+  loses: (request: IncomingMessage, key: string) => 'done' | 'undone' | null = () => null
+  readonly #writtenMs = new Map<string, number>()
   readonly #server: Server
   #silence: Promise<void> | null = null
 
@@ -29,8 +40,9 @@ export class CarelessS3 implements AsyncDisposable {
     })
   }
 
-  static async start(): Promise<CarelessS3> {
+  static async start(habits: Partial<CarelessS3> = {}): Promise<CarelessS3> {
     const careless = new CarelessS3()
+    Object.assign(careless, habits)
     await new Promise<void>(resolve => careless.#server.listen(0, '127.0.0.1', resolve))
     return careless
   }
@@ -51,18 +63,42 @@ export class CarelessS3 implements AsyncDisposable {
     await this.#silence
     const url = new URL(request.url ?? '/', 'http://localhost')
     const key = decodeURIComponent(url.pathname.replace(/^\/tide\/?/, ''))
-    if (this.isReadOnly && request.method !== 'GET') {
-      response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>')
+    const lost = this.loses(request, key)
+    if (lost === 'undone') return
+    if (lost === 'done') response.end = () => response
+    const [status, code, message = ''] = this.#refusal(request, key) ?? []
+    if (status !== undefined) {
+      response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`)
+    } else if (request.method === 'DELETE') {
+      if (this.objects.delete(key)) response.writeHead(204).end()
+      else this.#get(key, undefined, response)
     } else if (request.method === 'POST') {
       this.#delete(body.toString(), response)
     } else if (request.method === 'PUT') {
-      const isTaken = request.headers['if-none-match'] === '*' && this.objects.has(key)
+      const { 'if-none-match': amazons, 'x-goog-if-generation-match': googles } = request.headers
+      const isOnlyNew = this.conditions === 'heeded' && (this.isGoogle ? googles === '0' : amazons === '*')
+      const isTaken = isOnlyNew && this.objects.has(key)
       // Others who ask meanwhile are told the same.
       if (!this.isAtomic) await sleep(5)
       if (!isTaken) this.objects.set(key, body)
       response.writeHead(isTaken ? 412 : 200, this.sendsVersionIds ? { 'x-amz-version-id': '7e5f' } : {}).end()
     } else if (key === '') response.end(this.#list(url.searchParams))
     else this.#get(key, request.headers.range, response)
+  }
+
+  #refusal({ method, headers }: IncomingMessage, key: string): [status: number, code: string, message?: string] | null {
+    if (method === 'GET') return null
+    if (this.isReadOnly) return [403, 'AccessDenied']
+    if (this.conditions === 'not implemented' && 'if-none-match' in headers) return [501, 'NotImplemented']
+    if (this.refusesChecksums && 'x-amz-checksum-crc32c' in headers)
+      return [501, 'NotImplemented', 'x-amz-checksum-crc32c is not implemented']
+    const has = (prefix: string) => Object.keys(headers).some(name => name.startsWith(prefix))
+    if (this.isGoogle && has('x-goog-') && has('x-amz-')) return [400, 'ExcessHeaderValues']
+    if (method === 'POST') return this.isGoogle ? [400, 'NotImplemented'] : null
+    if (this.nowMs() < (this.#writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) + this.keyPauseMs)
+      return [429, 'SlowDown']
+    this.#writtenMs.set(key, this.nowMs())
+    return null
   }
 
   #delete(request: string, response: ServerResponse): void {

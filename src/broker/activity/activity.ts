@@ -94,6 +94,11 @@ export class Activity {
     return this.#running?.recorder.nodeEvents().events ?? []
   }
 
+  /** This node's recent requests to the object store; null before the start. */
+  get storeUse(): ReturnType<Recorder['storeUse']> | null {
+    return this.#running?.recorder.storeUse() ?? null
+  }
+
   /** The other nodes that are up, connected, and newer than release c701309. */
   peers(): NodeId[] {
     const node = this.#running?.engine.node

@@ -82,15 +82,14 @@ export const nodeEventsApi = api(
   { errorCode: int16, events: array(struct({ kind: string, nodeId: int32, epoch: int64, atMs: float64 })) },
 )
 
-/** Counts since the node's start. */
+/** Counts of the last `measuredMs`. For a node of release 001570d that is the time since its start. */
 export const storeUseApi = api(
   'StoreUse',
   'storeUse',
   {},
   {
     errorCode: int16,
-    uptimeMs: float64,
-
+    measuredMs: float64,
     requests: array(struct({ operation: string, count: float64 })),
     topicRequests: array(struct({ operation: string, topicId: uuid, count: float64 })),
   },

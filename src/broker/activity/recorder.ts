@@ -2,6 +2,7 @@
  * Records one node's last hour, and responds to the requests in `messages.ts`. A timer fires once a slot. While nothing is written or
  * read, it looks at no partition and sends no request.
  */
+
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
@@ -10,6 +11,7 @@ import type { Body } from '../../wire/messages/schema.ts'
 import { type LagParts, measureLag, rangeHere } from './measure-lag.ts'
 import type { historyApi } from './messages.ts'
 import { type Members, NodeEvents } from './node-events.ts'
+import { RecentCounts } from './recent-counts.ts'
 import { LagSample, noTraffic, RateSample, Ring, slotMs, sumTraffic } from './ring.ts'
 import { TopicMeters } from './topic-meters.ts'
 
@@ -33,6 +35,7 @@ export class Recorder {
   readonly #parts: RecorderParts
   readonly #ring = new Ring()
   readonly #meters: TopicMeters
+  readonly #storeUse: RecentCounts
   readonly #startedMs: number
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
@@ -47,6 +50,7 @@ export class Recorder {
     const { engine, clock } = parts
     this.#parts = parts
     this.#meters = new TopicMeters(clock)
+    this.#storeUse = new RecentCounts(clock, () => storeCountsOf(engine))
     this.#startedMs = clock.monotonicMs()
     this.events = new NodeEvents(engine.nodeId, membersOf(engine), clock.nowMs())
     this.#unsubscribe = engine.onChange(() => this.#noteMembers())
@@ -105,16 +109,19 @@ export class Recorder {
     return { events: this.events.all }
   }
 
+  /** Of the last minutes. */
   storeUse() {
-    const { engine } = this.#parts
-    const { requests = [], topicRequests = [] } = engine.archive?.store ?? {}
+    const { ms, counts } = this.#storeUse.risen()
+    const rows = (wanted: StoreCount) =>
+      [...counts].flatMap(([name, count]) => {
+        const [kind, operation = '', of = ''] = name.split(' ')
+        return kind === wanted ? { operation, of, count } : []
+      })
     return {
-      uptimeMs: this.#uptimeMs,
-
-      requests: [...requests].flatMap(([operation, byUse]) => [...byUse.values()].map(count => ({ operation, count }))),
-      topicRequests: [...topicRequests].flatMap(([operation, byTopic]) =>
-        Array.from(byTopic, ([topicId, count]) => ({ operation, topicId, count })),
-      ),
+      measuredMs: ms,
+      producedBytes: rows('produced').reduce((sum, { count }) => sum + count, 0),
+      requests: rows('use').map(({ of: purpose, ...row }) => ({ ...row, purpose })),
+      topicRequests: rows('topic').map(({ of, ...row }) => ({ ...row, topicId: of as TopicId })),
     }
   }
 
@@ -165,6 +172,7 @@ export class Recorder {
   async #endSlot(number: number): Promise<void> {
     const { engine } = this.#parts
     this.#noteMembers()
+    this.#storeUse.tick()
     this.#countQuietSlots()
     // The first quiet slot is still sampled: that brings the current rates to zero.
     const isIdle = this.#quietSlots.node > 1
@@ -197,6 +205,23 @@ export class Recorder {
       this.#isMeasuringLag = false
     }
   }
+}
+
+type StoreCount = 'use' | 'topic' | 'produced'
+
+function storeCountsOf(engine: Engine): Map<`${StoreCount} ${string} ${string}`, number> {
+  const counts: ReturnType<typeof storeCountsOf> = new Map()
+  if (engine.archive === null) return counts
+  const { requests, topicRequests } = engine.archive.store
+  for (const [operation, byUse] of requests)
+    for (const [use, count] of byUse) counts.set(`use ${operation} ${use}`, count)
+  for (const [operation, byTopic] of topicRequests)
+    for (const [id, count] of byTopic) counts.set(`topic ${operation} ${id}`, count)
+  for (const { id, partitions } of engine.topics()) {
+    const bytes = partitions.reduce((sum, { traffic }) => sum + traffic.bytesIn, 0)
+    if (bytes > 0) counts.set(`produced bytes ${id}`, bytes)
+  }
+  return counts
 }
 
 function membersOf({ node }: Engine): Members {

@@ -7,16 +7,18 @@ import { type Handler, handler } from '../request/handler.ts'
 /** Corrupt replicas in one response. Those with unreadable records come first. */
 const listedMax = 10_000
 
-export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive' | 'health'>): Handler {
+export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive' | 'health' | 'diskless'>): Handler {
   return handler({
     api: nodeHealthApi,
-    handle() {
+    async handle({ probesStore, volume }) {
+      const reachesStore = probesStore && (await storage.diskless?.reachesStore(volume)) === true
       const replicas = (storage.integrity?.corruptReplicas() ?? []).sort((a, b) => b.unreadable - a.unreadable)
       const storeProblem = storage.archive?.problem ?? null
       return {
         errorCode: kafkaErrors.NONE,
         corruptReplicas: replicas.slice(0, listedMax),
         storeProblem,
+        reachesStore,
         isRestoring: storage.health?.isRestoring ?? false,
         waitsForStore: storage.health?.waitsForStore ?? false,
       }

@@ -11,7 +11,7 @@ const neededBy: Readonly<Record<StoreTry, string>> = {
   'reads back': 'everything',
   'checks sums': 'nothing',
   'short ends': 'nothing',
-  'only new': 'nothing',
+  'only new': 'diskless topics',
   deletes: 'retention',
   'no versions': 'freeing space',
 }

@@ -10,7 +10,7 @@ credentials=web-identity or credentials=container. The check writes a few small 
 The exit code is 1 if the store cannot be used or does not delete, and 78 if it refuses the credentials.`
 
 const costHelp = `
-The estimate extrapolates the requests and the produced bytes of all brokers since their starts; with --http, of that broker alone.
+The estimate extrapolates the requests and the produced bytes of all brokers in the last 15 minutes at most; with --http, of that broker alone.
 The cost of a topic is the storage for its records plus its requests. Diskless topics share their journals, which have a row of their own.
 The second table has a month of 30 days, and the same load replicated over three zones. Neither includes machines or the traffic of clients.
 The default prices are the list prices of AWS in us-east-1. With --mb-per-second, the load is an assumed one, and no broker is needed.`

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { sharedRows } from './cost.ts'
+import { perDayAt, sharedRows } from './cost.ts'
 
 it('the journals of diskless topics have a row of their own, where there are any', () => {
   const metadata = { purpose: 'metadata', perDay: 10, dollarsPerDay: 1 }
@@ -11,4 +11,11 @@ it('the journals of diskless topics have a row of their own, where there are any
     { what: 'journals of diskless topics', room: '', requests: 90, dollars: 4 },
     own,
   ])
+})
+
+it('a day is extrapolated from the recent load, and from the mean where a broker reports no other', () => {
+  const total = 'tidelog_store_requests_total{op="put",why="journal"} 2400\n'
+  const recent = 'tidelog_store_recent_seconds 600\ntidelog_store_recent_requests{op="put",why="journal"} 2400\n'
+  const perDay = (text: string) => perDayAt({ text, uptimeSeconds: 86_400 }, 'tidelog_store_requests_total')[0]?.value
+  assert.deepEqual([perDay(total + recent), perDay(total)], [4 * 86_400, 2400])
 })

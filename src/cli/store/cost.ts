@@ -25,7 +25,7 @@ interface CostFlags extends BrokerFlags, HttpFlags, OutputFlags {
   readonly nodes?: number
 }
 
-/** What one broker has counted since its start. */
+/** What one broker has counted. */
 interface Counts {
   readonly text: string
   readonly uptimeSeconds: number
@@ -125,19 +125,41 @@ export function sharedRows(
   ]
 }
 
+/** For each counter the gauge that has its rise in the last minutes. */
+const recentOf = {
+  tidelog_store_requests_total: 'tidelog_store_recent_requests',
+  tidelog_topic_store_requests_total: 'tidelog_topic_store_recent_requests',
+  tidelog_topic_produced_bytes_total: 'tidelog_store_recent_produced_bytes',
+}
+
+/** Of one broker, at its recent load. Release 001570d has only the counts since its start. */
+export function perDayAt(
+  { text, uptimeSeconds }: Pick<Counts, 'text' | 'uptimeSeconds'>,
+  counter: keyof typeof recentOf,
+): Sample[] {
+  const recent = recentSecondsIn(text)
+  return samples(text, recent === null ? counter : recentOf[counter]).map(({ labels, value }) => {
+    return { labels, value: (value * daySeconds) / (recent ?? uptimeSeconds) }
+  })
+}
+
+function recentSecondsIn(text: string): number | null {
+  const [found] = samples(text, 'tidelog_store_recent_seconds')
+  return found === undefined ? null : Math.max(found.value, 1)
+}
+
 async function showMeasured(flags: CostFlags, replicationPrices: string): Promise<void> {
   const { all, missing } = await countsOfCluster(flags)
   const { uptimeSeconds } = all[0] as Counts
+  const measuredSeconds = Math.round(Math.min(...all.map(one => recentSecondsIn(one.text) ?? one.uptimeSeconds)))
   const prices = pricesOf(flags.prices ?? (await pricesAt(flags)) ?? amazonsPrices)
   /** Over all brokers: each reports the partitions that it leads. */
-  const totalOf = (metric: string, factorOf = (_: Counts) => 1): Sample[] => {
-    const each = all.flatMap(one =>
-      samples(one.text, metric).map(({ labels, value }) => ({ labels, value: value * factorOf(one) })),
-    )
+  const totalOf = (samplesAt: (one: Counts) => Sample[]): Sample[] => {
+    const each = all.flatMap(samplesAt)
     const groups = Map.groupBy(each, ({ labels }) => JSON.stringify([...labels]))
     return [...groups.values()].map(group => ({ ...(group[0] as Sample), value: sumOf(group, 'value') }))
   }
-  const perDayOf = (counter: string) => totalOf(counter, one => daySeconds / one.uptimeSeconds)
+  const perDayOf = (counter: keyof typeof recentOf) => totalOf(one => perDayAt(one, counter))
   const costOf = ({ labels, value: perDay }: Sample) => {
     const operation = labels.get('op') ?? ''
     return { operation, perDay, dollarsPerDay: perDay * (prices.request[operation as StoreOperation] ?? 0) }
@@ -149,7 +171,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
   const ofTopics = perDayOf('tidelog_topic_store_requests_total').map(sample => {
     return { topic: sample.labels.get('topic') ?? '', ...costOf(sample) }
   })
-  const topics = totalOf('tidelog_topic_archived_bytes').map(({ labels, value: bytes }) => {
+  const topics = totalOf(one => samples(one.text, 'tidelog_topic_archived_bytes')).map(({ labels, value: bytes }) => {
     const name = labels.get('topic') ?? ''
     const own = ofTopics.filter(({ topic }) => topic === name)
     return {
@@ -186,7 +208,17 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
   if (missing.length > 0)
     say(`these brokers are not counted, as their HTTP ports do not respond: ${missing.join(', ')}`)
   await show(flags.output, {
-    data: { uptimeSeconds, brokers: all.length, missing, requests, topics, others, dollarsPerDay, month },
+    data: {
+      uptimeSeconds,
+      measuredSeconds,
+      brokers: all.length,
+      missing,
+      requests,
+      topics,
+      others,
+      dollarsPerDay,
+      month,
+    },
     names: () => [dollarsPerDay.toFixed(4)],
     table: () => `${tableOf(columns, rows).trimEnd()}\n\n${monthText(month)}`,
   })
@@ -256,7 +288,7 @@ interface Sample {
 /** Lines of one metric in Prometheus' text form. Label values escape quotes, backslashes and line ends. */
 function samples(text: string, metric: string): Sample[] {
   return text.split('\n').flatMap(line => {
-    if (!line.startsWith(`${metric}{`)) return []
+    if (!line.startsWith(`${metric}{`) && !line.startsWith(`${metric} `)) return []
     const labels = [...line.matchAll(/([a-z_]+)="((?:[^"\\]|\\.)*)"/g)].map(([, name = '', value = '']) => {
       return [name, value.replaceAll(/\\(.)/g, (_, letter) => (letter === 'n' ? '\n' : letter))] as const
     })

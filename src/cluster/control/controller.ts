@@ -130,6 +130,7 @@ export interface Round extends Spaces {
   /** Lives, and is not about to stop: it may be given something new. */
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly roomOf: (nodeId: NodeId) => Room
+  readonly lacksStore?: (nodeId: NodeId) => boolean
   /** How many nodes stay and have room now. */
   readonly withRoom: number
   /** The metadata's, with what was ordered in this round. */
@@ -161,14 +162,18 @@ export interface ControlInput extends Spaces {
   readonly isLeaving?: (nodeId: NodeId) => boolean
   /** As the nodes say. */
   readonly roomOf?: (nodeId: NodeId) => Room
+  readonly lacksStore?: (nodeId: NodeId) => boolean
 }
 
 const nobody = () => false
 const everywhere = () => 'lasting' as const
 
-/** It is worth a change that it takes part: a node without room would soon be lost again. */
-const isWelcome = ({ metadata, isStaying, roomOf }: Round, nodeId: NodeId) =>
-  isStaying(nodeId) && roomOf(nodeId) === 'lasting' && metadata.nodes.get(nodeId)?.state === 'active'
+/** It is worth a change that it takes part: a node without room, or without the object store, would soon be lost again. */
+const isWelcome = ({ metadata, isStaying, roomOf, lacksStore = nobody }: Round, nodeId: NodeId) =>
+  isStaying(nodeId) &&
+  !lacksStore(nodeId) &&
+  roomOf(nodeId) === 'lasting' &&
+  metadata.nodes.get(nodeId)?.state === 'active'
 
 /** Where a next segment goes, of nodes that stay. */
 function place(round: Round, wish: Pick<PlacementWish, 'partition' | 'reason' | 'preferred'>): Placement | null {
@@ -177,7 +182,7 @@ function place(round: Round, wish: Pick<PlacementWish, 'partition' | 'reason' | 
 
 /** One round: to be called every so often while this node leads, with the grantor of its leases. */
 export function control(controller: Controller, input: ControlInput): Order[] {
-  const { metadata, grantor, nowMs, wallMs, isLeaving = nobody, roomOf = everywhere } = input
+  const { metadata, grantor, nowMs, wallMs, isLeaving = nobody, roomOf = everywhere, lacksStore = nobody } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
   const live = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true && isLive(grantor, nodeId)
   const isStaying = (nodeId: NodeId) => live(nodeId) && !isLeaving(nodeId)
@@ -185,11 +190,14 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   const withRoom = [...metadata.nodes.keys()].filter(
     id => isStaying(id) && roomOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
   ).length
-  const view = { spaceOf: input.spaceOf, isLive: live, isStaying, roomOf, withRoom }
+  const view = { spaceOf: input.spaceOf, isLive: live, isStaying, roomOf, lacksStore, withRoom }
   const round: Round = { metadata, nowMs, wallMs, ...view, loads, orders: [] }
   forget(controller, nowMs)
   tellLeases(controller, round, grantor)
-  const nodes = Array.from(metadata.nodes.keys(), id => `${id} ${live(id)} ${isStaying(id)} ${roomOf(id)}`)
+  const nodes = Array.from(
+    metadata.nodes.keys(),
+    id => `${id} ${live(id)} ${isStaying(id)} ${roomOf(id)} ${lacksStore(id)}`,
+  )
   const facts = `${metadata.applied} ${nodes}`
   if (controller.settled.all !== facts && lookAtAll(controller, round)) controller.settled.all = facts
   for (const [key, { partition }] of controller.recoveries) {

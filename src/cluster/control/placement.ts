@@ -48,6 +48,8 @@ export interface PlacementView {
   readonly isLive: (nodeId: NodeId) => boolean
   /** Left out where all have room. */
   readonly roomOf?: (nodeId: NodeId) => Room
+  /** Left out where all reach the object store. */
+  readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
   /** Instead of the metadata's: with what was placed in the same breath. */
   readonly loads?: ReadonlyMap<NodeId, NodeLoad>
 }
@@ -131,11 +133,9 @@ function placeStored(
   assignment: readonly NodeId[],
   current: Segment | null,
 ): Placement | null {
-  const writers = ableOf(
-    wish,
-    live.filter(one => one.mayWrite),
-    1,
-  )
+  const all = live.filter(one => one.mayWrite)
+  const reaching = all.filter(({ nodeId }) => wish.lacksStore?.(nodeId) !== true)
+  const writers = ableOf(wish, reaching.length > 0 ? reaching : all, 1)
   if (writers.length === 0) return null
   const { nodeId, diskId, incarnation } = chooseWriter(writers, wish, assignment, current)
   return { writer: nodeId, writerIncarnation: incarnation, replicas: [{ nodeId, diskId, incarnation }], ackQuorum: 1 }

@@ -43,8 +43,7 @@ export function StoreCostCard() {
         <Table label="Cost by topic" columns={columns('Topic', 'Stored')} rows={ofTopics} rowKey={line => line.name} />
       )}
       <p class="muted small">
-        Requests are projected from each node’s count since its start, {duration(measuredSeconds * 1000)} ago for the
-        newest
+        Requests are projected from the last {duration(measuredSeconds * 1000)}
         {measuredSeconds < 600 && ', so the figure is still rough'}. Those for metadata and journals belong to no topic.
         Prices are from <code>tidelog.store.prices</code>.
         {uncountedNodes.length > 0 && ` The requests of ${nodesText(uncountedNodes)} are not known, and not included.`}

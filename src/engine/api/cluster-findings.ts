@@ -20,6 +20,7 @@ const problemCodes = {
   STORE_UNAVAILABLE: 'failing',
   METADATA_BEHIND: 'degraded',
   STORE_STOPPED: 'degraded',
+  STORE_UNREACHABLE: 'degraded',
   ADDRESS_CONFLICT: 'degraded',
   NODE_DOWN: 'degraded',
   NODE_UNREACHABLE: 'degraded',

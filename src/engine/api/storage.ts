@@ -117,6 +117,7 @@ export interface Storage {
     readonly problem: string | null
     readonly warning: string | null
   } | null
+  readonly diskless?: { reachesStore(volume: string): Promise<boolean> } | null
   /** Left out where there can be neither an object store nor a restore. */
   readonly history?: History
   /** Left out where there is no disk. */

@@ -13,7 +13,6 @@ import type { Timer } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { CacheWatcher } from '../../node/stored-copies.ts'
-import { whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { Uploader, type UploadHooks } from '../tiering/uploader.ts'
 import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
@@ -21,6 +20,7 @@ import type { JournalPlace } from './gatherer.ts'
 import { JournalVolume } from './journal-volume.ts'
 import { type Admittance, JournalWriter } from './journal-writer.ts'
 import type { DisklessParts } from './parts.ts'
+import { StoreReach } from './store-reach.ts'
 import { Takeovers } from './takeovers.ts'
 
 export interface DisklessFigures {
@@ -45,6 +45,7 @@ export class Diskless implements CacheWatcher {
   readonly #parts: DisklessParts
   readonly #takeovers: Takeovers
   readonly #uploader: Uploader
+  readonly #reach: StoreReach
   readonly #opened = new WeakMap<SegmentCopy, { readonly journal: number; readonly applied: number }>()
   readonly #waiters = new Set<() => void>()
   readonly #work = new Map<string, Promise<void>>()
@@ -56,14 +57,14 @@ export class Diskless implements CacheWatcher {
   #isCaughtUp = false
   #isLeaving = false
   #hadRoomMs = 0
-  #trial: Promise<string | null> | null = null
 
   constructor(parts: DisklessParts, hooks: UploadHooks) {
     this.#parts = parts
     this.#volume = parts.volume && new JournalVolume(parts, parts.volume, () => this.#writer?.followPlace())
     this.#takeovers = new Takeovers(parts, ({ store }) =>
-      store === '' ? parts.storeFor('journal') : (this.#volume?.storeOf(store) ?? null),
+      store === '' ? parts.urgentStore : (this.#volume?.storeOf(store) ?? null),
     )
+    this.#reach = new StoreReach(parts, () => (this.#writer?.stillMs ?? 0) >= lookMsMax || this.#takeovers.count > 0)
     const cached = {
       due: () => dueUploads(parts, this.#segments()),
       onFailed: (segment: SegmentId, why: string) => this.#writer?.close(`segment ${segment} ${why}`),
@@ -87,9 +88,31 @@ export class Diskless implements CacheWatcher {
       if (this.hasVolume) this.#lookIn(0)
     }
     const { records } = metadata.journals
+    if (this.#isCaughtUp && this.#usesJournals) this.#watchStore()
     let closed = 0
     for (const { state } of records.values()) if (state === 'closed') closed++
     if (closed > this.#takeovers.count) this.#lookIn(0)
+  }
+
+  #watchStore(): void {
+    const { storeCheck, node } = this.#parts
+    if (!storeCheck.isPassed) this.#run('the check of the store', () => storeCheck.whenPassed(() => this.#usesJournals))
+    if (!node().isAlone) this.#run('the watch of the store', () => this.#reach.watch(() => this.#usesJournals))
+  }
+
+  /** Whether this node could take over a journal now, which lies on that volume unless that is empty. */
+  async reachesStore(volume: string): Promise<boolean> {
+    return (volume === '' || this.#volume?.storeOf(volume) != null) && this.#reach.probe()
+  }
+
+  get #usesJournals(): boolean {
+    const { journals, isStateless } = this.#parts.node().metadata
+    return isStateless || journals.records.size > 0
+  }
+
+  /** A cluster with plain tiered storage needs no fencing. */
+  get #unfitness(): string | null {
+    return this.#usesJournals ? this.#parts.storeCheck.problem : null
   }
 
   get isWaiting(): boolean {
@@ -125,15 +148,13 @@ export class Diskless implements CacheWatcher {
     await Promise.all(this.#work.values())
   }
 
-  /** Why no topic can be a stored one; null where one can. A cluster that has a journal has tried its store before. */
+  /** Why no topic can be a stored one; null where one can. With a journal in the cluster, each writer tries its own store. */
   async whyUnfit(): Promise<string | null> {
-    const { node, storeFor, random } = this.#parts
-    if (node().metadata.journals.records.size > 0) return null
-    this.#trial ??= whyNotAtomic(storeFor('journal'), `check/${Buffer.from(random.bytes(8)).toString('hex')}/`)
+    const { node, storeCheck } = this.#parts
+    if (node().metadata.journals.records.size > 0 && storeCheck.problem === null) return null
     try {
-      return await this.#trial
+      return await storeCheck.whyUnfit()
     } catch (error) {
-      this.#trial = null
       if (isStoreError(error) || isClosed(error))
         return `the object store cannot be tested: ${(error as Error).message}`
       throw error
@@ -181,9 +202,9 @@ export class Diskless implements CacheWatcher {
 
   /** The volume of a node that is about to go may go with it. */
   #wantedPlace(): JournalPlace {
-    const { node, nodeId, storeFor } = this.#parts
+    const { node, nodeId, urgentStore } = this.#parts
     const isStaying = !this.#isLeaving && node().metadata.nodes.get(nodeId)?.state === 'active'
-    return (isStaying ? this.#volume?.usable : null) ?? { id: '', store: storeFor('journal') }
+    return (isStaying ? this.#volume?.usable : null) ?? { id: '', store: urgentStore }
   }
 
   // ── for operators
@@ -198,14 +219,15 @@ export class Diskless implements CacheWatcher {
     }
   }
 
-  /** Producers have waited for so long that health says so. */
+  /** Producers have waited for so long that health says so, or they would. */
   get isStalled(): boolean {
-    return (this.#writer?.stillMs ?? 0) >= warnMs
+    return (this.#writer?.stillMs ?? 0) >= warnMs || this.#unfitness !== null
   }
 
   /** Why stored topics take no records here; null while they do. */
   get warning(): string | null {
     return (
+      this.#unfitness ??
       this.#takeovers.problem ??
       (this.isStalled ? 'topics with tidelog.flush=store wait for the object store' : null) ??
       this.#volume?.problem ??

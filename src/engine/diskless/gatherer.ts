@@ -66,6 +66,7 @@ export class Gatherer {
   /** Where the journal is to go on once all of it is gathered. */
   #nextPlace: JournalPlace | null = null
   #acknowledgedBelow = 0
+  #newestHasRecords = false
   #gatheredBelow = 0
   /** Since when an acknowledged object waits to be gathered. */
   #sinceMs: number | null = null
@@ -88,9 +89,15 @@ export class Gatherer {
     return this.#ledger.untrimmedBytes >= 2 * this.#parts.settings.sharedBytes
   }
 
+  /** All is trimmed, and the object that stays has records. Only a later object lets it go. */
+  get keepsRecords(): boolean {
+    return this.#newestHasRecords && this.#from === this.#acknowledgedBelow
+  }
+
   acknowledged(object: SentObject): void {
     this.#sinceMs ??= this.#parts.clock.monotonicMs()
     this.#acknowledgedBelow = object.number + 1
+    this.#newestHasRecords = object.bytes > 0
     this.#ledger.acknowledged(object)
     this.#ledger.settle(this.#commitOf)
     if (this.#isDue) this.#work()
@@ -190,7 +197,7 @@ export class Gatherer {
   }
 
   async #put(stretches: readonly Gathered[]): Promise<Shared[]> {
-    const { clusterId, nextName, storeFor, life } = this.#parts
+    const { clusterId, nextName, urgentStore, life } = this.#parts
     const writer = new SharedObjectWriter(clusterId, this.#journal, nextName())
     for (const [i, stretch] of stretches.entries()) {
       const batches = await this.#read(stretch)
@@ -202,7 +209,7 @@ export class Gatherer {
     const object = writer.finish()
     life.check()
     await askAgain(
-      () => putShared(storeFor('journal'), object),
+      () => putShared(urgentStore, object),
       waitMs => this.#pause(Math.min(waitMs, retryMs)),
     )
     return [{ ref: object.ref, segments: object.stretches.map(({ segment }) => segment) }]

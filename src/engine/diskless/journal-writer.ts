@@ -71,7 +71,7 @@ export class JournalWriter {
     this.#parts = parts
     this.#journal = journal
     this.#wanted = wanted
-    this.#place = { id: '', store: parts.storeFor('journal') }
+    this.#place = { id: '', store: parts.urgentStore }
     this.#onRoom = onRoom
     this.#queue = new JournalQueue({ objectBytes: parts.settings.journalObjectBytes, ackMs: parts.settings.ackMs })
     this.gatherer = new Gatherer(parts, journal.id, this.#place, {
@@ -168,6 +168,15 @@ export class JournalWriter {
     }
     this.gatherer.look()
     this.followPlace()
+    this.#endQuietly()
+  }
+
+  /** Else the last records before a pause would outlive their retention, and their topic. */
+  #endQuietly(): void {
+    const place = this.#place
+    if (place === null || this.#isStopped || !this.gatherer.keepsRecords) return
+    const object = this.#queue.takeEmpty()
+    if (object !== null) this.#put(object, place).catch(error => this.#failed(error))
   }
 
   stop(): void {

@@ -1,46 +1,88 @@
 /**
- * A node writes and takes over journals only after it has found its cluster in its own store. With a wrong URL or an empty mount point, nobody
- * would find the records that it acknowledges, and its takeovers would find empty journals.
+ * A node writes and takes over journals only after two checks of its own store, in each of its runs:
+ *
+ * - It finds its cluster there. With a wrong URL or an empty mount point, nobody would find the records that it acknowledges, and its
+ *   takeovers would find empty journals.
+ * - The store can fence a writer. A bucket may have been copied to another server, or a proxy put before it, since the last start.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { isStoreError } from '../../io/object-store.ts'
+import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { ArchiveParts } from '../tiering/parts.ts'
 
 const firstPauseMs = 50
 const pauseMsMax = 1000
+/** An operator may correct a proxy while the node runs. */
+const unfitForMs = 60_000
 
 export class StoreCheck {
   readonly #parts: ArchiveParts
   readonly #isOpen: () => boolean
-  #isPassed = false
+  #hasCluster = false
+  #trial: Promise<string | null> | null = null
+  #isFencing = false
+  #unfit: { readonly why: string; readonly atMs: number } | null = null
 
-  /** `isOpen`: tiered storage has made the same check, which it does in its own time. */
+  /** `isOpen`: tiered storage has found the cluster, which it does in its own time. */
   constructor(parts: ArchiveParts, isOpen: () => boolean) {
     this.#parts = parts
     this.#isOpen = isOpen
   }
 
   get isPassed(): boolean {
-    this.#isPassed ||= this.#isOpen()
-    return this.#isPassed
+    this.#hasCluster ||= this.#isOpen()
+    return this.#hasCluster && this.#isFencing
+  }
+
+  /** The store has shown that it cannot fence. */
+  get problem(): string | null {
+    return this.#unfit && `topics with tidelog.flush=store are stopped: ${this.#unfit.why}; ${fencingAdvice}`
   }
 
   /** Rejects with `CLOSED` when it is not wanted any more. */
   async whenPassed(isWanted: () => boolean): Promise<void> {
     for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-      if (await this.#findsCluster()) this.#isPassed = true
-      else await this.#parts.life.sleep(pauseMs)
+      if (!(await this.#passes())) await this.#parts.life.sleep(pauseMs)
       if (!isWanted()) throw new TidelogError('CLOSED', 'the journal has moved on')
     }
   }
 
-  async #findsCluster(): Promise<boolean> {
-    const { storeFor, clusterId, node } = this.#parts
+  /** Null where the store can fence. Rejects with the store's error where there is no verdict. */
+  async whyUnfit(): Promise<string | null> {
+    const unfit = this.#unfit
+    if (this.#isFencing) return null
+    if (unfit !== null && this.#parts.clock.monotonicMs() - unfit.atMs < unfitForMs) return unfit.why
+    this.#trial ??= this.#try().finally(() => {
+      this.#trial = null
+    })
+    return this.#trial
+  }
+
+  async #try(): Promise<string | null> {
+    const { urgentStore: store, node, random, life, clock, report } = this.#parts
+    const { journals, isStateless } = node().metadata
+    const isInUse = isStateless || journals.records.size > 0
+    const folder = checkFolder(random)
+    // A store that loses only some races must not pass by being asked again.
+    const count = isInUse && this.#unfit === null ? rounds.quick : rounds.thorough
+    const why = await whyNotAtomic({ store, folder, rounds: count, sleep: waitMs => life.sleep(waitMs), goesOn: true })
+    const isNews = why !== null && this.#unfit === null
+    this.#isFencing = why === null
+    this.#unfit = why === null ? null : { why, atMs: clock.monotonicMs() }
+    if (isNews && isInUse) report({ event: 'archive problem', what: this.problem as string })
+    return why
+  }
+
+  async #passes(): Promise<boolean> {
+    const { urgentStore, clusterId, node } = this.#parts
     try {
-      const found = await listMetadata(storeFor('journal'), clusterId)
-      return found.copies.length > 0 && newestEra(found) === node().metadata.era
+      if (!this.#hasCluster) {
+        const found = await listMetadata(urgentStore, clusterId)
+        this.#hasCluster ||= found.copies.length > 0 && newestEra(found) === node().metadata.era
+      }
+      return this.#hasCluster && (await this.whyUnfit()) === null
     } catch (error) {
       if (isStoreError(error)) return false
       throw error

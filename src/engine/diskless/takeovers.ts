@@ -104,10 +104,10 @@ export class Takeovers {
     report({ event: 'archive problem', what: watched.problem })
   }
 
-  /** The journal's own node first, if it is back; the others in a circle, so that the journals of several nodes go to several. */
+  /** The journal's own node first, if it is back and reaches the store; the others in a circle, so that the journals of several nodes go to several. */
   #rank({ nodeId: owner }: Journal): number {
     const { node, nodeId } = this.#parts
-    const place = (id: NodeId) => (id - owner) >>> 0
+    const place = (id: NodeId) => ((id - owner) >>> 0) + (node().lacksStore(id) ? 2 ** 32 : 0)
     const up = [...node().metadata.nodes].filter(([, { isUp }]) => isUp)
     return up.filter(([id]) => place(id) < place(nodeId)).length
   }
@@ -130,7 +130,7 @@ export class Takeovers {
   }
 
   async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
-    const { clusterId, storeFor, nextName, node, clock, logs, report } = this.#parts
+    const { clusterId, urgentStore, nextName, node, clock, logs, report } = this.#parts
     await this.#parts.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
     const pending = pendingSegments(node().metadata, journal.id)
     if (pending.length === 0) return
@@ -143,7 +143,7 @@ export class Takeovers {
       const advice = 'put the object back, or start a node with --accept-data-loss to continue without its records'
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
-    const store = this.#retrying(storeFor('journal'))
+    const store = this.#retrying(urgentStore)
     // A node from an old backup gives names that the newer history has used. Nothing of its metadata is ever stored.
     const put: JournalStore['put'] = (...request) => stored.then(() => store.put(...request))
     const stores = {
@@ -169,8 +169,8 @@ export class Takeovers {
   #placer() {
     const loads = new Map(this.#parts.node().metadata.loads)
     return (partition: PartitionId) => {
-      const { metadata, isStaying: isLive, roomOf } = this.#parts.node()
-      const next = placeNext({ metadata, isLive, roomOf, loads, partition, avoid: [], reason: 'recovery' })
+      const { metadata, isStaying: isLive, roomOf, lacksStore } = this.#parts.node()
+      const next = placeNext({ metadata, isLive, roomOf, lacksStore, loads, partition, avoid: [], reason: 'recovery' })
       if (next !== null) addPlacement(loads, next)
       return next
     }

@@ -26,7 +26,7 @@ import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
 import { sharingFindings } from './shared-listeners.ts'
-import { storeUnavailable, takeoverFindings } from './stored-topics.ts'
+import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-topics.ts'
 
 export interface ClusterHealthParts {
   readonly clock: Clock
@@ -102,6 +102,7 @@ export class ClusterHealth implements Health {
         ...memberProblems(node),
         ...ofStore,
         ...(this.waitsForStore ? [storeUnavailable(node.peer.nodeId)] : []),
+        ...storeUnreachable(node),
         ...ofTakeovers,
         ...sharing.problems,
       ],

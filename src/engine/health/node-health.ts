@@ -15,6 +15,7 @@ import {
   int64,
   message,
   nullableString,
+  string,
   struct,
   tagged,
   uuid,
@@ -26,7 +27,15 @@ const responseMsMax = 3000
 
 export const nodeHealthApi = peerApi(
   'NodeHealth',
-  message({ name: 'NodeHealthRequest', ...peerTable('nodeHealth'), body: {} }),
+  message({
+    name: 'NodeHealthRequest',
+    ...peerTable('nodeHealth'),
+    body: {
+      /** The sender cannot reach the object store. It asks whether the receiver can, and sees this volume unless that is empty. */
+      probesStore: tagged(20, 0, bool, false),
+      volume: tagged(21, 0, string, ''),
+    },
+  }),
   message({
     name: 'NodeHealthResponse',
     ...peerTable('nodeHealth'),
@@ -36,6 +45,7 @@ export const nodeHealthApi = peerApi(
       storeProblem: nullableString,
       isRestoring: bool,
       waitsForStore: tagged(0, 0, bool, false),
+      reachesStore: tagged(20, 0, bool, false),
     },
   }),
 )

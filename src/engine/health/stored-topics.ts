@@ -1,13 +1,24 @@
 /** What health says of topics with `tidelog.flush=store`. They need no replicas, so counting those shows none of it. */
+
 import type { NodeId } from '../../base/ids.ts'
 import { partitionKey } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
+import type { Node } from '../../node/node.ts'
 import { pendingSegments } from '../../objects/journal/takeover.ts'
 import { type ClusterProblem, nodesText } from '../api/cluster-findings.ts'
 
 export function storeUnavailable(nodeId: NodeId): ClusterProblem {
   const message = `producers of diskless topics wait at node ${nodeId}: the object store does not confirm its writes`
   return { code: 'STORE_UNAVAILABLE', message }
+}
+
+export function storeUnreachable({ metadata, lacksStore }: Pick<Node, 'metadata' | 'lacksStore'>): ClusterProblem[] {
+  return [...metadata.nodes]
+    .filter(([nodeId, { isUp }]) => isUp && lacksStore(nodeId))
+    .map(([nodeId]) => ({
+      code: 'STORE_UNREACHABLE',
+      message: `node ${nodeId} failed to write to the object store while other nodes could, and leads no diskless partition until its writes have worked for a while: check its network, credentials and --store`,
+    }))
 }
 
 /** A partition that has moved on has a leader, and yet its sealed segment may be nowhere but in a closed journal. */

@@ -1,11 +1,12 @@
 /**
  * Rewrites runs of small stored segments, and those that a takeover has left in shared objects, into objects of their own
  * (`merge-policy.ts`). Each partition's leader does it, for a few partitions at a time. Every batch stays as it is.
+ * It also takes the last expired records of a partition out of the store (`expired.ts`).
  */
+
 import { InvariantViolation } from '../../base/invariant.ts'
 import { sideBySide } from '../../base/side-by-side.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/commands.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { StepMeter } from '../../io/steps.ts'
@@ -13,7 +14,8 @@ import { Unwanted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { type ArchiveTask, isAsBefore } from '../tiering/parts.ts'
+import { type ArchiveTask, decided, isAsBefore } from '../tiering/parts.ts'
+import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
 import { Rewrite, type RewriteParts, rewriteStore } from './rewrite.ts'
 import { StoreReads } from './store-reads.ts'
@@ -44,8 +46,7 @@ export class Merger implements ArchiveTask {
   }
 
   async look(): Promise<void> {
-    const { node, topics, life } = this.#parts
-    if (node().metadata.featureLevel < diskless) return
+    const { topics, life } = this.#parts
     const meter = new StepMeter()
     const due: Due[] = []
     for (const topic of topics()) {
@@ -58,12 +59,14 @@ export class Merger implements ArchiveTask {
     await sideBySide(partitionsAtOnce, due, one => this.#mergeAll(one))
   }
 
-  #runOf({ topic, partition }: Due): readonly Segment[] | null {
+  #runOf({ topic, partition }: Due): readonly Segment[] | Expired | null {
     const { node, clock, isOpen } = this.#parts
     if (!knowsProducers(partition) || !isOpen() || !isAsBefore(this.#parts, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
+    const expired = expiredInStore(node().metadata, record)
+    if (expired !== null) return mayErase(node().metadata, expired) ? expired : null
     const run = nextMerge(record, mergeRulesOf(this.#settingsOf(topic)))
     if (run === null) this.#settled.set(record, topic.settings)
     return run
@@ -73,7 +76,7 @@ export class Merger implements ArchiveTask {
     const { clock, report } = this.#parts
     try {
       for (let run = this.#runOf(due); run !== null && !this.#isStoreAway; run = this.#runOf(due)) {
-        if (!(await this.#merge(due, run))) return
+        if (!(await ('segment' in run ? this.#erase(due, run) : this.#merge(due, run)))) return
       }
     } catch (error) {
       if (error instanceof Unwanted) return
@@ -89,16 +92,26 @@ export class Merger implements ArchiveTask {
     }
   }
 
-  async #merge({ topic, partition }: Due, segments: readonly Segment[]): Promise<boolean> {
+  async #erase(due: Due, { segment, isOnDisks }: Expired): Promise<boolean> {
+    if (!isOnDisks) return this.#merge(due, [segment], true)
+    const version = this.#parts.node().metadata.partition(due.partition)?.version ?? -1
+    const about = { topicId: due.topic.id, partition: due.partition.index, version, segment: segment.id }
+    return (await decided(this.#parts, { do: 'forgetArchive', ...about }))?.ok === true
+  }
+
+  async #merge({ topic, partition }: Due, segments: readonly Segment[], isExpired = false): Promise<boolean> {
     const parts = this.#parts
     const id: PartitionId = { topicId: topic.id, index: partition.index }
     const reads = new StoreReads(parts, rewriteStore(parts), id)
     const objectBytes = Math.min(parts.settings.objectBytes, mergedBytesMax)
     const rewrite = new Rewrite(parts, { partition: id, segments, objectBytes, reads })
     try {
-      for (const segment of segments)
-        for await (const batches of reads.batchesOf(segment.id)) await rewrite.add(batches)
-      return await rewrite.replace(null, () => knowsProducers(partition) && isAsBefore(parts, topic))
+      for (const segment of segments) {
+        const all = isExpired ? emptyBatchesOf(segment) : reads.batchesOf(segment.id)
+        for await (const batches of all) await rewrite.add(batches)
+      }
+      const cleanedTo = isExpired ? (segments.at(-1)?.end ?? null) : null
+      return await rewrite.replace(cleanedTo, () => knowsProducers(partition) && isAsBefore(parts, topic))
     } finally {
       await rewrite.end()
     }

@@ -6,16 +6,19 @@
  *
  * A new cluster is a restart from an empty snapshot. A directory therefore never belongs to a cluster that its store lacks.
  */
+
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Neighbors, StatelessFacts } from '../../io/network.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import { mustFence, rounds } from '../../objects/journal/only-new.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import type { RestoreIo } from '../../objects/restore-io.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
+import { withSecondAttempts } from '../../objects/second-attempts.ts'
 import { type Decision, decide, listenMs, overdueMs, type StoredCluster } from './decision.ts'
 import { emptyDirectory, statelessIdentity } from './directory.ts'
 import { RemovedNodes } from './removed-nodes.ts'
@@ -29,6 +32,8 @@ export type Discard = 'outdated' | 'fenced' | 'older'
 
 export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
   readonly store: ObjectStore
+  /** The store without retries, once `store` has them. */
+  readonly racing?: ObjectStore
   readonly nodeId: NodeId
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
@@ -59,7 +64,10 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
     const isKept = discard === null && statelessEra > 0
     if (isKept) neighbors?.describe({ era: statelessEra, phase: 'leaderless', isOverdue: false })
     const { era } = await storedCluster(store, clusterId)
-    if (isKept && era <= statelessEra) return { identity }
+    if (isKept && era <= statelessEra) {
+      await mustFence(parts, rounds.quick)
+      return { identity }
+    }
     info('emptying the data directory: the cluster continues from its object store')
   }
   if (neighbors === null && discard === 'fenced') {
@@ -93,14 +101,15 @@ function withRetries(parts: EntryParts): EntryParts {
     if (until !== said) parts.onWait(until)
     said = until
   }
-  const store = retryingStore(parts.store, async (waitMs, error) => {
+  const racing = withSecondAttempts(parts.store, clock)
+  const store = retryingStore(racing, async (waitMs, error) => {
     if (needsOperator(error))
       throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}`, error)
     if (!said.startsWith('the object store')) onWait(`the object store must respond (${error.message})`)
     await sleep(clock, Math.min(waitMs, storeRetryMsMax))
     signal.throwIfAborted()
   })
-  return { ...parts, store, onWait }
+  return { ...parts, store, racing, onWait }
 }
 
 class EmptyNode {
@@ -192,6 +201,7 @@ class EmptyNode {
 async function restart(parts: EntryParts, stored: ClusterId | null): Promise<NodeIdentity> {
   const { store, disk, random, clock, nodeId, info } = parts
   const clusterId = stored ?? randomId(random)
+  await mustFence(parts, stored === null ? rounds.thorough : rounds.quick)
   if (stored === null) await foundCluster(store, clusterId, nodeId)
   else await mustBeStateless(store, clusterId)
   let isWhole = true

@@ -6,7 +6,6 @@ import { Metadata } from '../../cluster/metadata.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
-import { whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { type ClusterId, metadataCopyKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
@@ -52,10 +51,8 @@ export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId):
   )
 }
 
-/** Puts the snapshot of an empty cluster, if the store can fence a writer. */
+/** Puts the snapshot of an empty cluster. */
 export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nodeId: NodeId): Promise<void> {
-  const unfit = await whyNotAtomic(store, `check/${clusterId}/`)
-  if (unfit !== null) throw new TidelogError('CONFIG', `--stateless cannot be used: ${unfit}`)
   const metadata = new Metadata()
   metadata.featureLevel = diskless
   metadata.isStateless = true

@@ -27,6 +27,8 @@ export interface ArchiveEvent {
 export interface ArchiveParts {
   /** Requests are counted by what they are for. They end with `CLOSED` when the archive ends. */
   readonly storeFor: (use: StoreUse) => ObjectStore
+  /** For journals: acknowledgements wait for these requests, so one that takes unusually long is sent again. */
+  readonly urgentStore: ObjectStore
   readonly life: Lifetime
   readonly clock: Clock
   readonly random: Random

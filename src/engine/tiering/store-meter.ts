@@ -107,8 +107,8 @@ export class StoreMeter {
       get traits() {
         return store.traits
       },
-      put: async (key, body, crc32c, onlyNew) => {
-        const outcome = await this.#ask('put', use, key, () => store.put(key, body, crc32c, onlyNew))
+      put: async (key, body, crc32c, onlyNew, signal) => {
+        const outcome = await this.#ask('put', use, key, () => store.put(key, body, crc32c, onlyNew, signal))
         this.#sentBytes += body.length
         return outcome
       },

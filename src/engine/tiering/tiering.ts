@@ -19,6 +19,7 @@ import { type ArchiveDamage, ArchiveReader } from '../../objects/object-reader.t
 import { completePart, endTimesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
 import { askAgain } from '../../objects/retry.ts'
+import { withSecondAttempts } from '../../objects/second-attempts.ts'
 import { within } from '../api/deadline.ts'
 import type { Sweeping } from '../api/services.ts'
 import { Cleaner } from './cleaner.ts'
@@ -36,7 +37,8 @@ import { ArchivedReads } from './tiered-reads.ts'
 import { UploadOrders } from './upload-orders.ts'
 import { Uploader } from './uploader.ts'
 
-export interface ArchiveOptions extends Omit<ArchiveParts, 'storeFor' | 'life' | 'nextName' | 'nextMendingName'> {
+export interface ArchiveOptions
+  extends Omit<ArchiveParts, 'storeFor' | 'urgentStore' | 'life' | 'nextName' | 'nextMendingName'> {
   readonly store: ObjectStore
   /** As people write it, without secrets. */
   readonly storeUrl: string
@@ -80,6 +82,7 @@ export class Archive {
       ...options,
       life: this.#life,
       storeFor: use => this.#meter.storeFor(use),
+      urgentStore: withSecondAttempts(this.#meter.storeFor('journal'), clock),
       nextName: () => this.#nextName(0),
       nextMendingName: () => this.#nextName(firstMendingNumber),
     }
@@ -88,7 +91,7 @@ export class Archive {
       storeUrl: options.storeUrl,
       older: options.older,
       saveMetadata: options.saveMetadata,
-      store: this.#meter.storeFor('metadata'),
+      store: withSecondAttempts(this.#meter.storeFor('metadata'), clock),
       onEmptied: () => scrubber.suspectAllOnDisks(),
     }
     this.copies = new MetadataCopies(copied)
@@ -139,7 +142,7 @@ export class Archive {
     const chain = node().metadata.partition(id)?.chain ?? []
     const last = chain.findIndex(one => one.id === segment)
     const archive = chain.slice(0, last + 1).flatMap(one => one.archive)
-    const store = this.parts.storeFor('read')
+    const store = withSecondAttempts(this.parts.storeFor('read'), clock)
     const endedMs = endTimesOf(chain)
     let tellAtMs = clock.monotonicMs() + producersTellMs
     const wait = async (waitMs: number, error: TidelogError) => {

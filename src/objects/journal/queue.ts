@@ -83,6 +83,14 @@ export class JournalQueue {
     return object
   }
 
+  /** An object without batches; null while others wait or are under way. */
+  takeEmpty(): SentObject | null {
+    if (this.#waiting.length + this.#sent.length > 0) return null
+    const object = { number: this.#storedBelow, storedBelow: this.#storedBelow, parts: [], bytes: 0 }
+    this.#sent.push({ object, isStored: false })
+    return object
+  }
+
   /** The journal goes on in another store, which has none of these. Returns the objects that are not acknowledged. */
   startOver(ackMs: number): SentObject[] {
     this.#limits = { ...this.#limits, ackMs }

@@ -2,12 +2,14 @@
  * What a store can do is tried, not believed. Some that speak S3 answer a list with what was there a while ago, or let two succeed who
  * both ask for a new object: neither shows until records are lost by it.
  *
- * Everything lies in a folder of its own and is removed at the end.
+ * Everything lies in a folder of its own and is removed at the end. Some stores allow one write a second to a key, so no object is replaced.
  */
+
 import { randomBytes } from 'node:crypto'
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
+import { sleep } from '../../io/clock.ts'
 import {
   deleteErrorText,
   firstEntry,
@@ -16,6 +18,9 @@ import {
   type ObjectRange,
   type ObjectStore,
 } from '../../io/object-store.ts'
+import { removeSoonAfterPut, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
+import { patiently, type Sleep } from '../../objects/retry.ts'
+import { nodeClock } from '../clock.ts'
 
 export type StoreTry = 'reads back' | 'checks sums' | 'short ends' | 'only new' | 'deletes' | 'no versions'
 
@@ -26,18 +31,12 @@ export interface Finding {
   readonly sentence: string
 }
 
-const rounds = 10
-const racers = 16
 const endBytes = 65_536
 
-export async function checkStore(store: ObjectStore): Promise<Finding[]> {
-  const folder = `check/${randomBytes(8).toString('hex')}`
-  const keys: string[] = []
-  const trial = new Trial(store, name => {
-    const key = `${folder}/${name}`
-    keys.push(key)
-    return key
-  })
+const wait: Sleep = waitMs => sleep(nodeClock, waitMs)
+
+export async function checkStore(store: ObjectStore, pause = wait): Promise<Finding[]> {
+  const trial = new Trial(store, pause, ask => patiently(ask, pause))
   try {
     // In order: what does not read back cannot be judged by reading.
     const readsBack = await trial.readsBack()
@@ -46,38 +45,48 @@ export async function checkStore(store: ObjectStore): Promise<Finding[]> {
     // In this order, too: versioning shows in the response to a delete.
     return [...findings, await trial.deletes(), trial.noVersions()]
   } finally {
-    await store.remove(keys).catch(() => undefined)
+    await trial.cleanUp().catch(() => undefined)
   }
 }
 
-/** The first of these tries: what every use of a store rests on. Rejects with what the store says, or why it cannot be used. */
-export async function checkReadsBack(store: ObjectStore): Promise<void> {
-  const key = `check/${randomBytes(8).toString('hex')}/start`
-  const { isGood, sentence } = await new Trial(store, () => key).readsBack()
-  await store.remove([key])
+/**
+ * The first of these tries: what every use of a store rests on. Rejects with what the store says, or why it cannot be used. A start decides
+ * for itself whether to try again.
+ */
+export async function checkReadsBack(store: ObjectStore, pause = wait): Promise<void> {
+  const trial = new Trial(store, pause, ask => ask())
+  const { isGood, sentence } = await trial.readsBack()
+  await trial.cleanUp()
   if (!isGood) throw new TidelogError('STORE_UNFIT', sentence)
 }
 
+type Asking = <T>(ask: () => Promise<T>) => Promise<T>
+
 class Trial {
   readonly #store: ObjectStore
-  readonly #keyOf: (name: string) => string
+  readonly #sleep: Sleep
+  readonly #ask: Asking
+  readonly #folder = `check/${randomBytes(8).toString('hex')}/`
+  readonly #keys: string[] = []
+  #hasPut = false
 
-  constructor(store: ObjectStore, keyOf: (name: string) => string) {
+  constructor(store: ObjectStore, pause: Sleep, ask: Asking) {
     this.#store = store
-    this.#keyOf = keyOf
+    this.#sleep = pause
+    this.#ask = ask
   }
 
   async readsBack(): Promise<Finding> {
-    const key = this.#keyOf('a')
     const bad = (what: string) => finding('reads back', false, `it cannot be used: ${what}`)
-    for (const text of ['first', 'second, and longer']) {
+    // The second key comes first in a list, so the same list has to change.
+    for (const [name, text] of Object.entries({ b: 'first', a: 'second, and longer' })) {
+      const key = this.#keyOf(name)
       await this.#put(key, text)
       if ((await this.#read(key, { from: 0, length: text.length })) !== text)
         return bad('a get does not see the put before it')
       if ((await this.#read(key, { last: 5 })) !== text.slice(-5))
         return bad('the end of an object is not what was put')
-      const listed = await firstEntry(this.#store, folderOf(key))
-      if (listed?.size !== text.length) return bad('a list does not see the put before it')
+      if ((await this.#firstBeside(key))?.size !== text.length) return bad('a list does not see the put before it')
     }
     return finding('reads back', true, 'what was put is read and listed at once')
   }
@@ -109,23 +118,11 @@ class Trial {
   }
 
   async onlyNew(): Promise<Finding> {
-    for (let round = 0; round < rounds; round++) {
-      const key = this.#keyOf(`race-${round}`)
-      const texts = Array.from({ length: racers }, (_, index) => `racer ${index}`)
-      const results = await Promise.allSettled(texts.map(text => this.#put(key, text, true)))
-      const winners = texts.filter((_, index) => isStored(results[index]))
-      const isUnclear = results.some(result => result.status === 'rejected' && !isBusy(result.reason))
-      const isOne = winners.length === 1 && (await this.#read(key, { last: 100 })) === winners[0]
-      if (isOne && !isUnclear) continue
-      const how =
-        isOne || winners.length === 0 ? 'such a put fails' : `${winners.length} of ${racers} succeeded at a time`
-      return finding(
-        'only new',
-        false,
-        `puts that ask for a new object are not atomic (${how}): topics cannot have tidelog.flush=store`,
-      )
-    }
-    return finding('only new', true, 'of concurrent puts of the same new object, one succeeds')
+    const trial = { store: this.#store, folder: this.#folder, rounds: rounds.thorough, sleep: this.#sleep }
+    const why = await whyNotAtomic(trial)
+    return why === null
+      ? finding('only new', true, 'of all puts of the same new object, at the same time or later, one succeeds')
+      : finding('only new', false, `${why}: topics cannot have tidelog.flush=store, and --stateless is refused`)
   }
 
   async deletes(): Promise<Finding> {
@@ -133,13 +130,13 @@ class Trial {
     const bad = (why: string) => finding('deletes', false, deleteErrorText(why))
     await this.#put(key, 'to be deleted')
     try {
-      const left = await this.#store.remove([key])
+      const left = await removeSoonAfterPut(this.#store, [key], this.#sleep)
       if (left.length > 0) return bad(this.#store.traits?.deleteError ?? 'no reason given')
     } catch (error) {
       if (isDenied(error)) return bad(error.message)
       throw error
     }
-    if ((await firstEntry(this.#store, folderOf(key))) !== null) return bad('a deleted object is still listed')
+    if ((await this.#firstBeside(key)) !== null) return bad('a deleted object is still listed')
     return finding('deletes', true, 'a deleted object is gone')
   }
 
@@ -149,22 +146,29 @@ class Trial {
       : finding('no versions', true, 'no old versions of objects are kept')
   }
 
-  #put(key: string, text: string, onlyNew = false): Promise<'stored' | 'exists'> {
+  async cleanUp(): Promise<void> {
+    if (this.#hasPut) await removeSoonAfterPut(this.#store, this.#keys, this.#sleep)
+  }
+
+  #keyOf(name: string): string {
+    this.#keys.push(this.#folder + name)
+    return this.#folder + name
+  }
+
+  async #put(key: string, text: string): Promise<void> {
     const bytes = Buffer.from(text)
-    return this.#store.put(key, ropeOf(bytes), crc32c(bytes), onlyNew)
+    await this.#ask(() => this.#store.put(key, ropeOf(bytes), crc32c(bytes), false))
+    this.#hasPut = true
   }
 
   async #read(key: string, range: ObjectRange): Promise<string> {
-    return flattenRope((await this.#store.get(key, range)).bytes).toString()
+    return flattenRope((await this.#ask(() => this.#store.get(key, range))).bytes).toString()
+  }
+
+  #firstBeside(key: string) {
+    return this.#ask(() => firstEntry(this.#store, key.slice(0, key.lastIndexOf('/') + 1)))
   }
 }
-
-const folderOf = (key: string) => key.slice(0, key.lastIndexOf('/') + 1)
-
-const isStored = (result: PromiseSettledResult<'stored' | 'exists'> | undefined) =>
-  result?.status === 'fulfilled' && result.value === 'stored'
-
-const isBusy = (error: unknown) => error instanceof TidelogError && error.code === 'STORE_BUSY'
 
 function finding(what: StoreTry, isGood: boolean, sentence: string): Finding {
   return { what, isGood, sentence }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { openStore } from './open.ts'
-import { BadPlace, bucketUrlOf, parseStorePlace, storeText } from './place.ts'
+import { BadPlace, bucketUrlOf, isGoogle, parseStorePlace, type S3Place, storeText } from './place.ts'
 
 describe('the place of a store', () => {
   it('is a bucket with a prefix, a folder, or off', () => {
@@ -31,6 +31,7 @@ describe('the place of a store', () => {
       's3://logs/?region=x&endpoint=http://[::1]:7070',
       's3://logs/?region=x&credentials=web-identity',
       's3://logs/env=prod?endpoint=https://store.test&addressing=virtual',
+      's3://logs?endpoint=https://store.test&provider=gcs',
       './a b',
       'off',
     ]) {
@@ -38,6 +39,13 @@ describe('the place of a store', () => {
       assert.ok(!(place instanceof BadPlace))
       assert.deepEqual(parseStorePlace(storeText(place)), place)
     }
+  })
+
+  it('is Google Cloud Storage by its name, or where the URL says so', () => {
+    const endpoints = ['storage.googleapis.com', 'store.test&provider=gcs', 'store.test', 'notgoogleapis.com']
+    const found = endpoints.map(one => isGoogle(parseStorePlace(`s3://logs?endpoint=https://${one}`) as S3Place))
+    assert.deepEqual(found, [true, true, false, false])
+    assert.ok(parseStorePlace('s3://logs?endpoint=https://store.test&provider=other') instanceof BadPlace)
   })
 
   it('names the bucket in the host or in the path', () => {

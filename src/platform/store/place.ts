@@ -30,6 +30,8 @@ export interface S3Place {
   readonly endpoint: string | null
   /** Whether the bucket is named in the host or in the path; left out where the URL does not say. */
   readonly addressing?: 'virtual' | 'path'
+  /** Left out where the URL does not say; see `isGoogle`. */
+  readonly provider?: 'gcs'
   readonly credentials: CredentialsFrom
 }
 
@@ -48,7 +50,7 @@ const bucketPattern = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/
 export const regionPattern = /^[a-z0-9-]{1,40}$/
 /** What a key may take of the 1024 bytes that S3 allows is left to our own part. */
 const prefixBytesMax = 512
-const parameters: ReadonlySet<string> = new Set(['region', 'endpoint', 'addressing', 'credentials'])
+const parameters: ReadonlySet<string> = new Set(['region', 'endpoint', 'addressing', 'provider', 'credentials'])
 
 export function parseStorePlace(text: string): StorePlace | BadPlace {
   const trimmed = text.trim()
@@ -85,7 +87,7 @@ function parseS3(text: string): S3Place | BadPlace {
     if (/key|secret|token|password|user/i.test(name)) return credentialsInside(`the parameter ${shownName(name)}`)
     if (!parameters.has(name)) {
       return new BadPlace(
-        `has an unknown parameter ${shownName(name)}; there are region, endpoint, addressing and credentials`,
+        `has an unknown parameter ${shownName(name)}; there are region, endpoint, addressing, provider and credentials`,
       )
     }
     if (given.has(name)) return new BadPlace(`has the parameter ${name} twice`)
@@ -108,7 +110,10 @@ function withParameters(
   if (region === undefined)
     return new BadPlace('lacks its region: add ?region=eu-west-1, or whichever the bucket is in')
   if (!regionPattern.test(region)) return new BadPlace('has an invalid region; a region looks like eu-west-1')
-  const place = { kind: 's3', bucket, prefix, region, endpoint, credentials } as const
+  const provider = given.get('provider')
+  if (provider !== undefined && (provider !== 'gcs' || endpoint === null))
+    return new BadPlace('has provider= without gcs, or without endpoint=')
+  const place: S3Place = { kind: 's3', bucket, prefix, region, endpoint, credentials, ...(provider && { provider }) }
   const addressing = given.get('addressing')
   if (addressing === undefined) return place
   if (addressing !== 'virtual' && addressing !== 'path') return new BadPlace('has addressing= without virtual or path')
@@ -157,11 +162,11 @@ function isPrefix(prefix: string): boolean {
 export function storeText(place: StorePlace): string {
   if (place.kind === 'off') return 'off'
   if (place.kind === 'folder') return place.path
-  const { bucket, prefix, region, endpoint, addressing, credentials } = place
+  const { bucket, prefix, region, endpoint, addressing, provider, credentials } = place
   const where = endpoint === null ? `region=${region}` : `region=${region}&endpoint=${endpoint}`
   const style = addressing === undefined ? '' : `&addressing=${addressing}`
   const from = credentials === 'environment' ? '' : `&credentials=${credentials}`
-  return `s3://${bucket}/${prefix.slice(0, -1)}?${where}${style}${from}`
+  return `s3://${bucket}/${prefix.slice(0, -1)}?${where}${style}${provider === undefined ? '' : `&provider=${provider}`}${from}`
 }
 
 /**
@@ -172,6 +177,11 @@ export function bucketUrlOf({ bucket, region, endpoint, addressing }: S3Place): 
   const origin = endpoint ?? amazonOrigin('s3', region)
   const style = addressing ?? (endpoint === null && !bucket.includes('.') ? 'virtual' : 'path')
   return style === 'virtual' ? origin.replace('://', `://${bucket}.`) : `${origin}/${bucket}`
+}
+
+/** Google Cloud Storage, at one of Google's names or behind another. */
+export function isGoogle({ endpoint, provider }: S3Place): boolean {
+  return provider === 'gcs' || (endpoint !== null && new URL(endpoint).hostname.endsWith('.googleapis.com'))
 }
 
 export function amazonOrigin(service: 's3' | 'sts', region: string): string {

@@ -4,6 +4,7 @@
  *
  * A rope goes out as the chunks that it has. The answer's body is bounded by what was asked for: a server that sends more is cut off.
  */
+
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { AwsV4Signer } from 'aws4fetch'
@@ -14,6 +15,7 @@ import type { Clock } from '../../io/clock.ts'
 import { isLong, sendLong } from '../sockets/large-writes.ts'
 import type { CredentialSource, Credentials } from './credentials.ts'
 import { DirectGets } from './direct-gets.ts'
+import { signForGoogle } from './google.ts'
 import { agentFor, proxyFailure } from './proxy.ts'
 import { failureOf } from './s3-errors.ts'
 import { limitMsOf, SilenceTimer, type TimeLimits } from './time-limit.ts'
@@ -25,7 +27,7 @@ export interface S3Server {
 }
 
 export interface S3Request {
-  readonly method: 'GET' | 'PUT' | 'POST'
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Rope
@@ -33,6 +35,9 @@ export interface S3Request {
   readonly answerBytesMax: number
   /** Of a get: the lengths in which its answer is to come, each in memory of its own. */
   readonly pieces?: readonly number[]
+  /** It has Google's headers, and needs Google's signature. */
+  readonly isForGoogle?: boolean
+  readonly signal?: AbortSignal | undefined
   /** For error texts: `writing a/b`. */
   readonly doing: string
 }
@@ -100,8 +105,12 @@ export class S3Connection {
     return { status: 206, headers: answer.headers, body, memory }
   }
 
-  async #sign({ method, url, headers = {} }: S3Request): Promise<{ url: URL; headers: Record<string, string> }> {
+  async #sign(request: S3Request): Promise<{ url: URL; headers: Record<string, string> }> {
+    const { method, url, headers = {} } = request
     this.#last = await this.#credentials.current()
+    const datetime = new Date(this.#clock.nowMs()).toISOString().replace(/[:-]|\.\d{3}/g, '')
+    if (request.isForGoogle === true)
+      return { url: new URL(url), headers: signForGoogle({ method, url: new URL(url), headers }, this.#last, datetime) }
     const { accessKeyId, secretAccessKey, sessionToken } = this.#last
     if (this.#signingKeys.size > 2) this.#signingKeys.clear()
     const signer = new AwsV4Signer({
@@ -114,14 +123,15 @@ export class S3Connection {
       service: 's3',
       region: this.#region,
       cache: this.#signingKeys,
-      datetime: new Date(this.#clock.nowMs()).toISOString().replace(/[:-]|\.\d{3}/g, ''),
+      datetime,
     })
     const signed = await signer.sign()
     return { url: signed.url, headers: Object.fromEntries(signed.headers) }
   }
 
   #exchange(request: S3Request, url: URL, headers: Record<string, string>): Promise<S3Answer> {
-    const { method, body = emptyRope, answerBytesMax, doing } = request
+    const { method, body = emptyRope, answerBytesMax, doing, signal } = request
+    if (signal?.aborted === true) return Promise.reject(cancelled(doing))
     const { promise, resolve, reject } = Promise.withResolvers<S3Answer>()
     const uploadMs = limitMsOf(this.#limits, Math.min(body.length, unseenBytesMax))
     const sent = this.#send(url, {
@@ -151,6 +161,7 @@ export class S3Connection {
       sent.destroy()
     }
     const silence = new SilenceTimer(this.#clock, this.#limits.baseMs, fail)
+    signal?.addEventListener('abort', () => fail(cancelled(doing)), { once: true })
     sent.on('error', error => fail(this.#proxy === null ? error : proxyFailure(error, this.#proxy)))
     sent.on('response', response => {
       isResponding = true
@@ -170,6 +181,8 @@ export class S3Connection {
     this.#agent.destroy()
   }
 }
+
+const cancelled = (doing: string) => new TidelogError('CLOSED', `${doing} was cancelled`)
 
 export const isGood = (status: number) => status >= 200 && status < 300
 

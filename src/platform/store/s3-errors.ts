@@ -39,6 +39,9 @@ function meaningOf(status: number, code: string): StoreErrorCode {
   return status >= 500 && status !== 501 ? 'STORE_BUSY' : 'STORE_UNFIT'
 }
 
+export const isNotImplemented = ({ status, body }: S3Answer): boolean =>
+  status === 501 || (status === 400 && textIn(flattenRope(body).toString('utf8'), 'Code') === 'NotImplemented')
+
 const wordsMax = 200
 
 /** The store's own words, without what is secret: servers repeat keys in them. */

@@ -1,7 +1,9 @@
 /** A bucket of an S3 server, or what lies behind a prefix in it, as an object store. */
+
 import { createHash } from 'node:crypto'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
+import { sideBySide } from '../../base/side-by-side.ts'
 import type { Clock } from '../../io/clock.ts'
 import {
   isDenied,
@@ -12,15 +14,19 @@ import {
   type ObjectStore,
 } from '../../io/object-store.ts'
 import type { CredentialSource } from './credentials.ts'
+import { onlyNewAtGoogle } from './google.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
-import { bucketUrlOf, type S3Place } from './place.ts'
+import { bucketUrlOf, isGoogle, type S3Place } from './place.ts'
 import { isGood, type S3Answer, S3Connection, type S3Request } from './s3-connection.ts'
-import { printable, refusalOf } from './s3-errors.ts'
+import { isNotImplemented, printable, refusalOf } from './s3-errors.ts'
 import { readList, readRemoval, removalOf } from './s3-xml.ts'
 import type { TimeLimits } from './time-limit.ts'
 
 /** A page of a thousand keys has less than half of it. */
 const pageBytesMax = 4 << 20
+const singleDeletesMax = 8
+const checksumHeader = 'x-amz-checksum-crc32c'
+const removing = 'removing objects'
 
 export class S3Store implements ObjectStore {
   readonly #connection: S3Connection
@@ -33,10 +39,14 @@ export class S3Store implements ObjectStore {
   readonly traits = { deleteError: null as string | null, keepsVersions: false }
   /** The response to the latest put had a version ID. Some servers send one without versioning, so a delete has to confirm it. */
   #hasVersionIds = false
+  readonly #isGoogle: boolean
+  /** What the server has said that it does not implement is not asked for again. */
+  readonly #lacks = { checksums: false, bulkDeletes: false }
 
   constructor(place: S3Place, credentials: CredentialSource, proxy: URL | null, clock: Clock, limits: TimeLimits) {
     this.#bucketUrl = bucketUrlOf(place)
     this.#prefix = place.prefix
+    this.#isGoogle = isGoogle(place)
     this.#clock = clock
     this.#connection = new S3Connection(
       { url: new URL(this.#bucketUrl), region: place.region, proxy },
@@ -46,17 +56,29 @@ export class S3Store implements ObjectStore {
     )
   }
 
-  async put(key: string, body: Rope, crc32c: number, onlyNew: boolean): Promise<'stored' | 'exists'> {
+  async put(
+    key: string,
+    body: Rope,
+    crc32c: number,
+    onlyNew: boolean,
+    signal?: AbortSignal,
+  ): Promise<'stored' | 'exists'> {
     const checksum = Buffer.alloc(4)
     checksum.writeUInt32BE(crc32c)
-    const answer = await this.#connection.ask({
-      method: 'PUT',
-      url: this.#urlOf(key),
-      headers: { 'x-amz-checksum-crc32c': checksum.toString('base64'), ...(onlyNew ? { 'if-none-match': '*' } : {}) },
-      body,
-      answerBytesMax: 0,
-      doing: `writing ${key}`,
-    })
+    const isForGoogle = onlyNew && this.#isGoogle
+    const hasChecksum = !this.#lacks.checksums
+    const headers = isForGoogle
+      ? onlyNewAtGoogle(checksum.toString('base64'))
+      : {
+          ...(hasChecksum && { [checksumHeader]: checksum.toString('base64') }),
+          ...(onlyNew && { 'if-none-match': '*' }),
+        }
+    const request = { method: 'PUT', url: this.#urlOf(key), headers, body, answerBytesMax: 0 } as const
+    const answer = await this.#connection.ask({ ...request, isForGoogle, signal, doing: `writing ${key}` })
+    if (hasChecksum && isNotImplemented(answer) && flattenRope(answer.body).includes(checksumHeader)) {
+      this.#lacks.checksums = true
+      return this.put(key, body, crc32c, onlyNew, signal)
+    }
     if (onlyNew && answer.status === 412) return 'exists'
     this.#expectGood(answer, `writing ${key}`)
     this.#hasVersionIds = !['', 'null'].includes(String(answer.headers['x-amz-version-id'] ?? ''))
@@ -142,23 +164,56 @@ export class S3Store implements ObjectStore {
     if (keys.length > removedMax) throw new TidelogError('STORE_UNFIT', `at most ${removedMax} objects at a time`)
     if (keys.length === 0) return []
     for (const key of keys) checkKey(key)
+    try {
+      return (this.#lacks.bulkDeletes ? null : await this.#removeAtOnce(keys)) ?? (await this.#removeEach(keys))
+    } catch (error) {
+      if (isDenied(error)) this.traits.deleteError = error.message
+      throw error
+    }
+  }
+
+  /** Null where the server cannot do that. */
+  async #removeAtOnce(keys: readonly string[]): Promise<readonly string[] | null> {
     const body = Buffer.from(removalOf(keys.map(key => this.#prefix + key)))
-    const answer = await this.#ask({
+    const answer = await this.#askTwice({
       method: 'POST',
       url: `${this.#bucketUrl}/?delete=`,
       headers: { 'content-type': 'application/xml', 'content-md5': createHash('md5').update(body).digest('base64') },
       body: ropeOf(body),
       answerBytesMax: pageBytesMax,
-      doing: 'removing objects',
-    }).catch(error => {
-      if (isDenied(error)) this.traits.deleteError = error.message
-      throw error
+      doing: removing,
     })
+    // Google has refused it with several codes over the years.
+    if (isNotImplemented(answer) || (this.#isGoogle && answer.status === 400)) {
+      this.#lacks.bulkDeletes = true
+      return null
+    }
+    this.#expectGood(answer, removing)
     const { failed, keptVersions } = readRemoval(flattenRope(answer.body).toString('utf8'))
     const [first] = failed
     this.traits.deleteError = first === undefined ? null : printable(first.why, this.#connection.secrets)
     this.traits.keepsVersions ||= keptVersions ?? this.#hasVersionIds
     return failed.map(({ key }) => key.slice(this.#prefix.length))
+  }
+
+  /** A key for which the server is too busy is left, and is no sign that it does not delete. */
+  async #removeEach(keys: readonly string[]): Promise<readonly string[]> {
+    const left: string[] = []
+    await sideBySide(singleDeletesMax, keys, async key => {
+      const request = {
+        method: 'DELETE',
+        url: this.#urlOf(key),
+        answerBytesMax: pageBytesMax,
+        doing: removing,
+      } as const
+      const answer = await this.#askTwice(request)
+      if (isGood(answer.status)) return
+      const refusal = refusalOf(answer, removing, this.#connection.secrets)
+      if (refusal.code === 'STORE_BUSY') left.push(key)
+      else if (refusal.code !== 'STORE_MISSING') throw refusal
+    })
+    this.traits.deleteError = null
+    return left
   }
 
   async close(): Promise<void> {

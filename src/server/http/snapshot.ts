@@ -7,6 +7,7 @@
  * Of several nodes each tells of the partitions that it leads and of the groups that it coordinates: sums over all nodes are right.
  */
 
+import type { Activity } from '../../broker/activity/activity.ts'
 import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { Overview } from '../../broker/gateway/overview.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
@@ -49,6 +50,7 @@ export interface Snapshot {
   readonly storedBytes: number
   /** Null without an object store. */
   readonly archive: Archive | null
+  readonly storeUse: Activity['storeUse']
   readonly diskless: DisklessFigures | null
   /** Over all partitions that this node tells of. */
   readonly archived: Archived | null
@@ -106,6 +108,7 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
     partitionCount: countPartitions(all),
     storedBytes: await storedBytesOf(all),
     archive: engine.archive,
+    storeUse: engine.archive && subject.broker().activity.storeUse,
     diskless: engine.diskless?.figures ?? null,
     archived: engine.archive === null ? null : await archivedOf(engine.archive, all, isToldHere, subject.clock.nowMs()),
     storePrices: overview.storePrices,

@@ -37,6 +37,39 @@ export const storeMetrics: readonly Metric[] = [
     },
   },
   {
+    name: 'tidelog_store_recent_seconds',
+    type: 'gauge',
+    help: 'The time that the recent figures cover, at most 15 minutes. tidelog store cost extrapolates them.',
+    tell: ({ storeUse }) => (storeUse === null ? [] : storeUse.measuredMs / 1000),
+  },
+  {
+    name: 'tidelog_store_recent_produced_bytes',
+    type: 'gauge',
+    help: 'Bytes of record batches recently appended to all topics.',
+    tell: ({ storeUse }) => storeUse?.producedBytes ?? [],
+  },
+  {
+    name: 'tidelog_store_recent_requests',
+    type: 'gauge',
+    help: 'Recent requests to the object store, by purpose.',
+    labels: ['op', 'why'],
+    tell: ({ storeUse }) =>
+      storeUse?.requests.map(({ operation: op, purpose: why, count }) => ({ labels: { op, why }, value: count })) ?? [],
+  },
+  {
+    name: 'tidelog_topic_store_recent_requests',
+    type: 'gauge',
+    help: 'Recent requests to the object store for a topic’s records.',
+    labels: ['op', 'topic'],
+    tell: ({ storeUse, topics }) => {
+      const names = new Map(topics.map(({ partitions, name }) => [partitions[0]?.topicId, name]))
+      return (storeUse?.topicRequests ?? []).flatMap(({ operation: op, topicId, count }) => {
+        const topic = names.get(topicId)
+        return topic === undefined ? [] : [{ labels: { op, topic }, value: count }]
+      })
+    },
+  },
+  {
     name: 'tidelog_store_errors_total',
     type: 'counter',
     help: 'Failed requests to the object store.',

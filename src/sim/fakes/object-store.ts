@@ -84,6 +84,8 @@ const lateMsMax = 300_000
 export class SimulatedBucket {
   weather = fairWeather
   trouble: StoreTrouble | null = null
+  /** The same for single nodes, by their ids. */
+  readonly troubleOf = new Map<number, StoreTrouble>()
   /** Of the store's clock against the node's. */
   clockAheadMs = 0
   /** Virtual milliseconds that a request takes at least, and at most beside slow ones. */
@@ -117,6 +119,7 @@ export class SimulatedBucket {
   heal(): void {
     this.weather = fairWeather
     this.trouble = null
+    this.troubleOf.clear()
   }
 
   lose(key: string): void {
@@ -133,12 +136,12 @@ export class SimulatedBucket {
   }
 
   /** The bucket as one process sees it, whose requests are never answered after its death. */
-  connect(isAlive: () => boolean = () => true): ObjectStore {
+  connect(isAlive: () => boolean = () => true, nodeId = -1): ObjectStore {
     const ask = <T>(request: Request<T>): Promise<T> => {
       const hold = this.intercept?.(request) ?? null
-      if (hold === null) return this.#ask(request, isAlive)
-      if (!hold.isAfter) return hold.until.then(() => this.#ask(request, isAlive))
-      return this.#ask(request, isAlive).finally(() =>
+      if (hold === null) return this.#ask(request, isAlive, nodeId)
+      if (!hold.isAfter) return hold.until.then(() => this.#ask(request, isAlive, nodeId))
+      return this.#ask(request, isAlive, nodeId).finally(() =>
         hold.until.then(() => (isAlive() ? null : new Promise(() => {}))),
       )
     }
@@ -156,7 +159,7 @@ export class SimulatedBucket {
     }
   }
 
-  #ask<T>({ kind, key, bytes, run, late }: Request<T>, isAlive: () => boolean): Promise<T> {
+  #ask<T>({ kind, key, bytes, run, late }: Request<T>, isAlive: () => boolean, nodeId: number): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     const answer = (delayMs: number, settle: () => void) => {
       this.#clock.setTimer(delayMs, () => {
@@ -165,7 +168,8 @@ export class SimulatedBucket {
     }
     const refuse = (code: StoreErrorCode, why: string, delayMs = this.#delayMs()) =>
       answer(delayMs, () => reject(new TidelogError(code, `simulated store, ${kind} ${key}: ${why}`)))
-    const { weather, trouble } = this
+    const { weather } = this
+    const trouble = this.trouble ?? this.troubleOf.get(nodeId) ?? null
     const prng = this.#prng
     if (trouble === 'silent') refuse('STORE_UNKNOWN', 'no answer', answerMsMax)
     else if (trouble !== null) refuse(trouble, 'as it was told')

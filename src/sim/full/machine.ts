@@ -231,7 +231,7 @@ export class Machine {
     const clock = { ...scheduler.clock(isAlive), nowMs: () => scheduler.wallMs + this.skewMs }
     const chance = prng.fork()
     const random = { bytes: (length: number) => chance.bytes(length) }
-    const store = bucket === null ? {} : { store: bucket.connect(isAlive), storeUrl: 'simulated' }
+    const store = bucket === null ? {} : { store: bucket.connect(isAlive, nodeId), storeUrl: 'simulated' }
     const volume = this.volume && mountPoint(() => this.volume, isAlive)
     const io = { disk: life.disk, volume, clock, random, compute: takingTime(clock, random), ...store }
     const fail = (error: unknown) => {

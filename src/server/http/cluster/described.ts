@@ -168,7 +168,7 @@ const storeCost: Schema<StoreCost> = object({
   cost: nullable(
     object({
       measuredSeconds: integer(
-        'Requests are projected from each node’s count since its start. This is the shortest of those times.',
+        'Requests are projected from each node’s count of the last 15 minutes at most. This is the shortest of those times.',
       ),
       uncountedNodes: array(integer()),
       dollars: number(),

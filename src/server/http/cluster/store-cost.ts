@@ -22,9 +22,9 @@ export async function describeStoreCost({ broker, engine, see }: Seen, { query }
   const counted = [...replies.values()].filter(reply => reply !== null)
   const ofAll = noRequests()
   const ofTopics = new Map<TopicId, RequestRates>()
-  for (const { uptimeMs, requests, topicRequests } of counted) {
+  for (const { measuredMs, requests, topicRequests } of counted) {
     const add = (rates: RequestRates, operation: string, count: number) => {
-      if (operation in rates) rates[operation as keyof RequestRates] += count / Math.max(uptimeMs / 1000, 1)
+      if (operation in rates) rates[operation as keyof RequestRates] += count / Math.max(measuredMs / 1000, 1)
       return rates
     }
     for (const { operation, count } of requests) add(ofAll, operation, count)
@@ -50,7 +50,7 @@ export async function describeStoreCost({ broker, engine, see }: Seen, { query }
     .filter(topic => topic.bytes + topic.dollars > 0)
   return {
     cost: {
-      measuredSeconds: counted.length === 0 ? 0 : Math.round(Math.min(...counted.map(one => one.uptimeMs)) / 1000),
+      measuredSeconds: counted.length === 0 ? 0 : Math.round(Math.min(...counted.map(one => one.measuredMs)) / 1000),
       uncountedNodes: [...replies].flatMap(([id, reply]) => (reply === null ? id : [])),
       ...costOf(
         [...bytes.values()].reduce((sum, one) => sum + one, 0),

@@ -21,10 +21,10 @@ export class Ground implements Disposable {
   readonly bucket: SimulatedBucket
   readonly requests: StoreRequest[] = []
 
-  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number, wishes: Wishes) {
+  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number, wishes: Wishes, retentionCheckMs: number) {
     const flush = { flushRunBytes: 4 << 20, flushRunBytesMax: 8 << 20, flushThinBytes: 65_536, flushIdleMs: 2000 }
     const journal = { journalFileBytes: 1 << 20, journalBytes: 16 * cacheBytes, groupBytesMax: 2 << 20 }
-    const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs: 300_000, straightBytesMin: 0 }
+    const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs, straightBytesMin: 0 }
     const tuning = () => ({ ...flush, ...journal, ...rest, archive: { ...archiveSettings, ...archive } })
     this.run = new NodesRun(1, { storeShare: 1, isUnhurried: true, tuning, ...wishes })
     this.bucket = this.run.bucket as SimulatedBucket
@@ -42,8 +42,9 @@ export class Ground implements Disposable {
     archive: Partial<ArchiveSettings> = {},
     cacheBytes = 4 << 20,
     wishes: Wishes = {},
+    retentionCheckMs = 300_000,
   ): Promise<Ground> {
-    const ground = new Ground(archive, cacheBytes, wishes)
+    const ground = new Ground(archive, cacheBytes, wishes, retentionCheckMs)
     await ground.run.begin(true)
     return ground
   }
@@ -71,7 +72,7 @@ export class Ground implements Disposable {
   }
 
   async appendOnce(topic: string, index: number, value: string | Buffer): Promise<AppendOutcome['error']> {
-    const bytes = buildBatch([{ value }])
+    const bytes = buildBatch([{ value, timestampMs: Math.floor(this.run.scheduler.wallMs) }])
     const appending = this.partition(topic, index)?.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
     return (await appending)?.error ?? 'NOT_LEADER_OR_FOLLOWER'
   }

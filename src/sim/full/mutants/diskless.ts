@@ -3,6 +3,7 @@ import type { Edit } from '../../single/mutant-list.ts'
 
 const writer = 'src/engine/diskless/journal-writer.ts'
 const gatherer = 'src/engine/diskless/gatherer.ts'
+const reach = 'src/engine/diskless/store-reach.ts'
 const changes = 'src/cluster/journal-changes.ts'
 const takeover = 'src/objects/journal/takeover.ts'
 
@@ -21,7 +22,7 @@ const ofVolumes = [
       {
         file: 'src/engine/diskless/diskless.ts',
         find: 'this.#volume?.storeOf(store) ?? null',
-        replace: "this.#volume?.storeOf(store) ?? parts.storeFor('journal')",
+        replace: 'this.#volume?.storeOf(store) ?? parts.urgentStore',
       },
     ],
   },
@@ -74,6 +75,26 @@ export const disklessMutants = [
     file: 'src/objects/journal/queue.ts',
     find: 'if (sent !== undefined) sent.isStored = true',
     replace: 'for (const one of this.#sent) if (one.object.number <= number) one.isStored = true',
+  }),
+  planted('reach', 'trusts a store that has fenced before this start', {
+    file: 'src/engine/diskless/store-check.ts',
+    find: 'return this.#hasCluster && this.#isFencing',
+    replace: 'return this.#hasCluster',
+  }),
+  planted('reach', 'waits for a request whose connection was dropped', {
+    file: 'src/objects/second-attempts.ts',
+    find: 'attempt(other)',
+    replace: '',
+  }),
+  planted('reach', 'closes its journal though no other node reaches the store', {
+    file: reach,
+    find: 'response?.reachesStore === true',
+    replace: 'response !== null',
+  }),
+  planted('reach', 'stays the controller without the store', {
+    file: reach,
+    find: 'if (voter !== null) node().transferLead(voter)',
+    replace: '',
   }),
   planted('wiped', 'acknowledges before the entry that opened the segment is stored', {
     file: writer,

@@ -210,6 +210,71 @@ async function badWeather(run: NodesRun): Promise<void> {
   bucketOf(run).heal()
 }
 
+/** Some connections are dropped without a word, before or after their requests have reached the store. */
+async function dropRequests(run: NodesRun): Promise<void> {
+  let left = run.prng.between(1, 6)
+  bucketOf(run).intercept = ({ key }) => {
+    if (!/\/[jblm]\//.test(key) || !run.prng.chance(0.3) || left-- <= 0) return null
+    run.count('requests dropped')
+    return { until: new Promise(() => {}), isAfter: run.prng.chance(0.5) }
+  }
+  await run.until(() => left <= 0, 2000)
+  bucketOf(run).intercept = null
+  await run.mustTake(15_000)
+}
+
+const anyTrouble = ({ prng }: NodesRun) => prng.pick(['STORE_BUSY', 'STORE_DENIED', 'silent'] as const)
+
+/** A writer or the controller loses the store, and gets it back at any moment of the move or after it. */
+async function cutFromStore(run: NodesRun): Promise<void> {
+  const { prng } = run
+  const nodeId = prng.chance(0.5) ? run.engines[0]?.node.leader : (await nextPut(run))?.nodeId
+  if (nodeId == null) return
+  bucketOf(run).troubleOf.set(nodeId, anyTrouble(run))
+  run.count('nodes cut off from the store')
+  if (prng.chance(0.3)) await run.pass(15_000 * prng.float())
+  else {
+    await run.pass(1000)
+    await run.mustTake(40_000)
+  }
+  bucketOf(run).heal()
+  await run.mustBeHealthy(nodeId)
+}
+
+/** All nodes lose the store at once, and none of them may give up its journal. */
+async function storeOutage(run: NodesRun): Promise<void> {
+  await run.mustTake(takeoverLimitMs)
+  const open = () => journalsOf(run).flatMap(({ id, state }) => (state === 'open' ? id : []))
+  const before = open()
+  bucketOf(run).trouble = anyTrouble(run)
+  run.count('outages of the store')
+  await run.pass(15_000)
+  const closed = before.filter(id => !open().includes(id))
+  if (closed.length > 0) run.broken('moved in an outage', `journals ${closed} were closed while no node had the store`)
+  bucketOf(run).heal()
+}
+
+/** The nodes start again on a copy of their bucket, in a store that ignores "only if new". */
+async function moveToUnfitStore(run: NodesRun): Promise<void> {
+  const bucket = bucketOf(run)
+  const restartAll = async (overwrites: boolean) => {
+    for (const nodeId of run.nodeIds) run.kill(nodeId)
+    await run.pass(1000)
+    bucket.overwrites = overwrites
+    for (const nodeId of run.nodeIds) run.start(nodeId)
+  }
+  await restartAll(true)
+  run.count('starts on a store that cannot fence')
+  bucket.intercept = request => {
+    if (isJournalPut(request)) run.broken('no fence', `${request.key} is put to a store that cannot fence`)
+    return null
+  }
+  await run.pass(6000)
+  bucket.intercept = null
+  await restartAll(false)
+  await run.mustTake(takeoverLimitMs)
+}
+
 /** All disks are lost at some moment, perhaps during another fault, and node 1 is restored from the store. */
 export async function loseAllDisks(run: NodesRun): Promise<void> {
   const { prng } = run
@@ -334,6 +399,12 @@ export const disklessScenarios: readonly NodesScenario[] = [
     hasTransactions: true,
     hasGroups: true,
     run: troubles([restartWriter, restartWriter, switchFlush], 5),
+  },
+  {
+    ...stored,
+    name: 'nodes-stored-reach',
+    title: 'requests to the store are dropped, one node or all lose it, or it is replaced by one that cannot fence',
+    run: troubles([dropRequests, cutFromStore, cutFromStore, storeOutage, moveToUnfitStore], 4),
   },
   {
     ...stored,

@@ -1,0 +1,161 @@
+/**
+ * Finds out that this node alone cannot reach the object store, and then gives its work there to others:
+ *
+ *     something waits ──► own probe fails, another node's succeeds (twice) ──► tell all nodes ──► close the journal, hand over Raft's lead
+ *
+ * Only another node's success counts. While no node reaches the store nothing moves: a closed journal could not be taken over, and its
+ * partitions would lose their readers, too. Nothing here is needed for safety, as the takeover fences this node like any other.
+ */
+import { crc32c } from '../../base/crc32c.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { forwarding } from '../../cluster/commands.ts'
+import { mayWrite } from '../../cluster/eligibility.ts'
+import { isStoreError } from '../../io/object-store.ts'
+import { LastingRoom } from '../../node/lasting-room.ts'
+import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
+import { within } from '../api/deadline.ts'
+import { outdatedNodes } from '../api/propose-at-level.ts'
+import { nodeHealthApi } from '../health/node-health.ts'
+import { isClosed } from '../tiering/lifetime.ts'
+import { decided } from '../tiering/parts.ts'
+import type { DisklessParts } from './parts.ts'
+
+const lookMs = 1000
+/** Looks in a row at which something waits. Then the node probes. */
+const waitingLooksMin = 3
+/** It has time for three attempts. */
+const probeMsMax = 4000
+/** A store that comes back for all nodes between two probes looks the same, but only once. */
+const strikesMin = 2
+/** Of the writers, and of the voters. */
+const askedMax = 2
+
+export class StoreReach {
+  readonly #parts: DisklessParts
+  readonly #isWaiting: () => boolean
+  /** A node that fails again and again stays out for longer each time, like a disk that keeps filling up. */
+  readonly #lasting = new LastingRoom()
+  #isOut = false
+  #waitingLooks = 0
+  #strikes = 0
+  #storedThrough = 0
+  #turn = 0
+  #probing: Promise<boolean> | null = null
+
+  /** `isWaiting`: a journal makes no progress here. */
+  constructor(parts: DisklessParts, isWaiting: () => boolean) {
+    this.#parts = parts
+    this.#isWaiting = isWaiting
+  }
+
+  /** Ends with `CLOSED`, or when the node has nothing to watch any more. */
+  async watch(isWanted: () => boolean): Promise<void> {
+    while (isWanted() || this.#isOut) {
+      await this.#parts.life.sleep(lookMs)
+      await this.#look()
+    }
+  }
+
+  /** Whether this node could write a journal now. */
+  probe(): Promise<boolean> {
+    this.#probing ??= this.#put().finally(() => {
+      this.#probing = null
+    })
+    return this.#probing
+  }
+
+  async #put(): Promise<boolean> {
+    const { storeCheck, urgentStore, random, clock, life } = this.#parts
+    if (!storeCheck.isPassed) {
+      await life.sleep(probeMsMax).catch(() => {})
+      return storeCheck.isPassed
+    }
+    const [key, bytes] = [`${checkFolder(random)}probe`, Buffer.of(0)]
+    const putting = urgentStore.put(key, ropeOf(bytes), crc32c(bytes), false)
+    putting.then(() => removeSoonAfterPut(urgentStore, [key], waitMs => life.sleep(waitMs))).catch(() => {})
+    try {
+      return (await within(clock, probeMsMax, putting)) !== null
+    } catch (error) {
+      if (isStoreError(error) || isClosed(error)) return false
+      throw error
+    }
+  }
+
+  async #look(): Promise<void> {
+    const { node, clock } = this.#parts
+    this.#waitingLooks = this.#waits() ? this.#waitingLooks + 1 : 0
+    // An earlier release would give the partitions back at once.
+    const isSuspect = this.#waitingLooks >= waitingLooksMin && outdatedNodes(node().metadata, forwarding).length === 0
+    const isAsked = this.#isOut || (isSuspect && !node().isAlone)
+    if (!isAsked || (await this.probe())) {
+      this.#strikes = 0
+      if (this.#isOut && this.#lasting.look(false, clock.monotonicMs())) this.#setOut(false)
+      return
+    }
+    if (this.#isOut) this.#lasting.failsOn(clock.monotonicMs())
+    await this.#giveWay()
+  }
+
+  /** The leader also puts the metadata, which the journals of all nodes wait for. */
+  #waits(): boolean {
+    const { isLeader, stored } = this.#parts.node()
+    const isStill = stored.through === this.#storedThrough
+    this.#storedThrough = stored.through
+    return this.#isWaiting() || !this.#parts.storeCheck.isPassed || (isLeader && isStill && !stored.has(stored.wanted))
+  }
+
+  async #giveWay(): Promise<void> {
+    const { node, nodeId, clock } = this.#parts
+    const { metadata, peer, isLeader, raft } = node()
+    const journal = metadata.journals.openOf(nodeId, peer.incarnation)
+    const wasOut = this.#isOut
+    if (wasOut && journal === undefined && !isLeader) return
+    const isVoter = (id: NodeId) => raft.membership.some(one => one.nodeId === id && one.role === 'voter')
+    this.#turn++
+    const [writer, voter] = await Promise.all([
+      this.#whoReaches(id => mayWrite(metadata.nodes.get(id)), journal?.store ?? ''),
+      isLeader ? this.#whoReaches(isVoter, '') : null,
+    ])
+    this.#strikes = (writer ?? voter) === null ? 0 : this.#strikes + 1
+    if (this.#strikes < strikesMin) return
+    if (!wasOut) {
+      this.#lasting.look(true, clock.monotonicMs())
+      this.#setOut(true)
+      // The node that takes over must have heard of it by then.
+      await this.#parts.life.sleep(lookMs / 2)
+    }
+    if (voter !== null) node().transferLead(voter)
+    if (writer !== null && journal !== undefined)
+      await decided(this.#parts, { do: 'closeJournal', journal: journal.id })
+  }
+
+  /** One of a few such nodes that has just put an object, and sees that volume. */
+  async #whoReaches(isFit: (nodeId: NodeId) => boolean, volume: string): Promise<NodeId | null> {
+    const { others, isStaying, lacksStore } = this.#parts.node()
+    const fit = others.filter(id => isFit(id) && isStaying(id) && !lacksStore(id))
+    const from = (this.#turn * askedMax) % Math.max(fit.length, 1)
+    const asked = [...fit.slice(from), ...fit.slice(0, from)].slice(0, askedMax)
+    const ask = this.#parts.others()?.ask
+    if (ask === undefined) return null
+    const reaching = asked.map(async id => {
+      const response = await ask(id, nodeHealthApi, { probesStore: true, volume }, probeMsMax + lookMs)
+      return response?.reachesStore === true ? id : Promise.reject()
+    })
+    return this.#parts.life.within(() => Promise.any(reaching).catch(() => null))
+  }
+
+  #setOut(isOut: boolean): void {
+    const { node, report } = this.#parts
+    this.#isOut = isOut
+    node().noteStoreReach(!isOut)
+    report(
+      isOut
+        ? {
+            event: 'archive problem',
+            what: 'this node cannot write to the object store, and others can: its diskless partitions move to them',
+          }
+        : { event: 'archive', what: 'this node writes to the object store again' },
+    )
+  }
+}

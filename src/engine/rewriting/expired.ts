@@ -1,0 +1,44 @@
+/**
+ * The newest sealed segment outlives the log start, for the producer state at its end (`cluster/chain-changes.ts`). In a partition that has
+ * gone quiet no later one takes its place, so its records have to leave the object store in another way:
+ *
+ *     its replicas have that state ──► forgetArchive
+ *     only the store has it        ──► an object with that state and an empty batch replaces it
+ */
+import { isArchived, isGivenUp, isStored, type Partition, type Segment } from '../../chain/segment.ts'
+import { completeCopies } from '../../cluster/chain-changes.ts'
+import { diskless, untiering } from '../../cluster/commands.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { batchHeaderBytes } from '../../wire/record-batch.ts'
+import { outdatedNodes } from '../api/propose-at-level.ts'
+
+const batchOffsetsMax = 2 ** 31
+
+export interface Expired {
+  readonly segment: Segment
+  readonly isOnDisks: boolean
+}
+
+/** Null unless the store has records of that segment, and all of them are below the log start. */
+export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Partition): Expired | null {
+  const segment = chain.findLast(({ end }) => end !== null)
+  if (segment?.state !== 'sealed' || segment.archive.length === 0 || isGivenUp(segment)) return null
+  const { base, end, bytes } = segment
+  if (end === null || end > logStartOffset || bytes <= batchHeaderBytes * Math.ceil((end - base) / batchOffsetsMax))
+    return null
+  const isOnDisks = !isStored(segment) && completeCopies(segment, metadata) >= segment.ackQuorum
+  return isOnDisks || isArchived(segment) ? { segment, isOnDisks } : null
+}
+
+/** While a node of an earlier release lacks the command, the records stay. */
+export const mayErase = (metadata: Metadata, { isOnDisks }: Expired): boolean =>
+  outdatedNodes(metadata, isOnDisks ? untiering : diskless).length === 0
+
+/** They cover the segment's offsets, as compaction does where it leaves no record. */
+export function* emptyBatchesOf({ base, end, leaderEpoch }: Segment): Generator<Buffer> {
+  for (let from: number = base; end !== null && from < end; from += batchOffsetsMax) {
+    const lastOffsetDelta = Math.min(end - from, batchOffsetsMax) - 1
+    yield buildBatch([], { baseOffset: from, leaderEpoch, baseTimestamp: -1, lastOffsetDelta })
+  }
+}
