@@ -3,6 +3,7 @@
  * before the node, started when it may serve, and stopped in two steps around the last snapshot of the metadata.
  */
 
+import { nodeHealthApi } from './health/node-health.ts'
 import { Backups } from '../backup/backups.ts'
 import type { KeepingDisk } from '../backup/keeping-disk.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
@@ -134,8 +135,10 @@ export class Services {
 function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegments: () => SegmentId[]): Diskless {
   const { parts, copies, reader } = archive
   const storeCheck = new StoreCheck(parts, () => copies.isOpen)
+  const probeAt = async (nodeId: NodeId, volume: string, timeoutMs: number) =>
+    (await parts.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore === true
   const opened = new Diskless(
-    { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, fail },
+    { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, probeAt, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
   archive.otherWarning = () => opened.warning

@@ -1,5 +1,5 @@
 /** What the pieces of diskless storage have in common. */
-import type { SegmentId } from '../../base/ids.ts'
+import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { Volume } from '../../io/volume.ts'
 import type { ArchiveParts } from '../tiering/parts.ts'
 import type { StoreCheck } from './store-check.ts'
@@ -10,6 +10,8 @@ export interface DisklessParts extends ArchiveParts {
   /** Those of which this node has a corrupt copy. */
   readonly corruptSegments: () => readonly SegmentId[]
   readonly storeCheck: StoreCheck
+  /** Whether that node has just put an object, and sees this volume unless that is empty. */
+  readonly probeAt: (nodeId: NodeId, volume: string, timeoutMs: number) => Promise<boolean>
   /** An invariant is broken; the process must stop. */
   readonly fail: (error: unknown) => void
 }

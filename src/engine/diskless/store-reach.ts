@@ -16,7 +16,6 @@ import { LastingRoom } from '../../node/lasting-room.ts'
 import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
 import { within } from '../api/deadline.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
-import { nodeHealthApi } from '../health/node-health.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { decided } from '../tiering/parts.ts'
 import type { DisklessParts } from './parts.ts'
@@ -136,12 +135,9 @@ export class StoreReach {
     const fit = others.filter(id => isFit(id) && isStaying(id) && !lacksStore(id))
     const from = (this.#turn * askedMax) % Math.max(fit.length, 1)
     const asked = [...fit.slice(from), ...fit.slice(0, from)].slice(0, askedMax)
-    const ask = this.#parts.others()?.ask
-    if (ask === undefined) return null
-    const reaching = asked.map(async id => {
-      const response = await ask(id, nodeHealthApi, { probesStore: true, volume }, probeMsMax + lookMs)
-      return response?.reachesStore === true ? id : Promise.reject()
-    })
+    const reaching = asked.map(async id =>
+      (await this.#parts.probeAt(id, volume, probeMsMax + lookMs)) ? id : Promise.reject(),
+    )
     return this.#parts.life.within(() => Promise.any(reaching).catch(() => null))
   }
 

@@ -88,8 +88,8 @@ export const disklessMutants = [
   }),
   planted('reach', 'closes its journal though no other node reaches the store', {
     file: reach,
-    find: 'response?.reachesStore === true',
-    replace: 'response !== null',
+    find: '? id : Promise.reject()',
+    replace: '? id : id',
   }),
   planted('reach', 'stays the controller without the store', {
     file: reach,
