@@ -15,6 +15,8 @@ x-node: &node
   stop_grace_period: 60s
 x-settings: &settings
   TIDELOG_INSECURE_LISTEN: "true"
+  # For Prometheus, as another service in this file: tidelog-1:9404 and so on.
+  TIDELOG_METRICS_PORT: 9404
   TIDELOG_PEERS: 1@tidelog-1:29093,2@tidelog-2:29093,3@tidelog-3:29093
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT,SHARED:PLAINTEXT
 services:

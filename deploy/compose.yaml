@@ -2,7 +2,7 @@
 #
 #     docker compose -f deploy/compose.yaml up
 #
-# Clients on this machine connect to localhost:9092. Other services in this file connect to tidelog:19092.
+# Clients on this machine connect to localhost:9092. Other services in this file connect to tidelog:19092, and Prometheus to tidelog:9404.
 services:
   tidelog:
     build: ..
@@ -12,6 +12,7 @@ services:
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080"]
     environment:
       TIDELOG_INSECURE_LISTEN: "true"
+      TIDELOG_METRICS_PORT: 9404
       TIDELOG_HTTP_NAMES: tidelog
       # The console may read records and change things without a login: its port is published on this machine only.
       TIDELOG_HTTP_WRITES: any

@@ -63,7 +63,7 @@ spec:
       labels: { app: tidelog }
       annotations:
         prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
+        prometheus.io/port: "9404"
         prometheus.io/scheme: https
     spec:
       # On SIGTERM the node hands its partitions to the others, so it needs no preStop hook.
@@ -134,11 +134,14 @@ spec:
               value: /etc/tidelog/secrets/authority.pem
             - name: TIDELOG_HTTP_NAMES
               value: tidelog,tidelog.$(POD_NAMESPACE),tidelog.$(POD_NAMESPACE).svc,tidelog.$(SERVICE_DOMAIN)
+            - name: TIDELOG_METRICS_PORT
+              value: "9404"
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: peers, containerPort: 9093 }
             - { name: forwarded, containerPort: 9094 }
             - { name: http, containerPort: 8080 }
+            - { name: metrics, containerPort: 9404 }
           # A node that starts waits for the other nodes and for the bucket.
           startupProbe:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
@@ -197,3 +200,4 @@ spec:
     - ports:
         - { port: 9092 }
         - { port: 8080 }
+        - { port: 9404 }

@@ -62,7 +62,7 @@ spec:
       labels: { app: tidelog }
       annotations:
         prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
+        prometheus.io/port: "9404"
         prometheus.io/scheme: https
     spec:
       # On SIGTERM the node hands its partitions to the others, so it needs no preStop hook.
@@ -126,11 +126,14 @@ spec:
               value: /etc/tidelog/secrets/authority.pem
             - name: TIDELOG_HTTP_NAMES
               value: tidelog,tidelog.$(POD_NAMESPACE),tidelog.$(POD_NAMESPACE).svc,tidelog.$(SERVICE_DOMAIN)
+            - name: TIDELOG_METRICS_PORT
+              value: "9404"
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: peers, containerPort: 9093 }
             - { name: forwarded, containerPort: 9094 }
             - { name: http, containerPort: 8080 }
+            - { name: metrics, containerPort: 9404 }
           # A rollout continues with the next pod only when this node has all its replicas again. Copying a whole disk may take a day.
           startupProbe:
             httpGet: { path: /readyz/replicas, port: http, scheme: HTTPS }
@@ -193,3 +196,4 @@ spec:
     - ports:
         - { port: 9092 }
         - { port: 8080 }
+        - { port: 9404 }

@@ -1,4 +1,5 @@
 # Alert rules for Prometheus: `rule_files: [alerts.yaml]`. docs/operations.md says what to do for each.
+# Scrape the port of --metrics-port on every node.
 groups:
   - name: tidelog
     rules:

@@ -14,6 +14,7 @@ import { Callers } from './http/callers.ts'
 import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
+import type { ReadRoutes } from './http/read-route.ts'
 import { HttpServer } from './http/server.ts'
 import { ChangeLog } from './http/writes/change-log.ts'
 import { WriteService } from './http/writes/service.ts'
@@ -37,23 +38,23 @@ export interface Doors {
   readonly kafka: Address
   readonly text: Address | null
   readonly http: Address | null
+  /** Left out without `--metrics-port`. */
+  readonly metrics?: Address
   /** Kafka's listeners besides the first, by name. */
   readonly more: ReadonlyMap<string, Address>
 }
 
-export interface Listeners {
+export interface Listeners extends HttpPorts {
   readonly doors: Doors
   readonly kafka: KafkaDoors
   readonly text: TextServer | null
-  readonly http: HttpServer | null
   /** For a node of a cluster, once it is registered: from now on clients are served. */
   readonly admit: () => Promise<unknown>
   /** Closes ports and connections without waiting for requests. */
   readonly abandon: () => Promise<unknown>
 }
 
-export interface ListenerParts {
-  readonly http: HttpServer | null
+export interface ListenerParts extends HttpPorts {
   readonly tls: NodeTls
   /** Asked for with each request: `Server.swap` replaces it. */
   readonly backend: () => Backend
@@ -65,35 +66,42 @@ export interface ListenerParts {
   readonly onKafka: (kafka: KafkaDoors) => void
 }
 
-/** It answers only health checks until `openListeners`. */
-export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpServer | null> {
+/** Null for a port that is disabled. */
+export interface HttpPorts {
+  readonly http: HttpServer | null
+  readonly metrics: HttpServer | null
+}
+
+/** They answer only health checks until `openListeners`. */
+export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPorts> {
   const { settings, log, loginLog, health, opened } = startup
   const { host, advertise, cluster, httpNames } = settings
   const own = [host, advertise?.host, cluster === null ? undefined : ownAddress(cluster).host]
   const httpLog = new RateLimitedLog(log.child({ component: 'http' }), nodeClock)
+  const hosts = new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames])
+  const shared = { host, hosts, health, tls: tls.main, clock: nodeClock, log: httpLog, loginLog }
+  // First, so that the HTTP port gives way if this one is given its default number.
+  const metrics = await openOptional(settings.metricsPort ?? null, log, port =>
+    HttpServer.open({ ...shared, port, isForMetrics: true }),
+  )
+  if (metrics !== null) opened.defer(() => metrics.close())
   const http = await openOptional(settings.httpPort, log, port =>
     HttpServer.open({
-      host,
+      ...shared,
       port,
-      hosts: new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames]),
       writePolicy: settings.httpWrites,
       consoleMode: settings.console,
       writePaths: routesFor(settings).table,
       pages: consolePages(httpLog),
-      health,
-      tls: tls.main,
-      clock: nodeClock,
-      log: httpLog,
-      loginLog,
     }),
   )
   if (http !== null) opened.defer(() => http.close())
-  return http
+  return { http, metrics }
 }
 
 export async function openListeners(startup: Startup, parts: ListenerParts): Promise<Listeners> {
   const { settings, host, log, loginLog, onFatal, opened } = startup
-  const { http, tls, backend, authenticator, sendsFiles } = parts
+  const { http, metrics, tls, backend, authenticator, sendsFiles } = parts
   const broker = () => backend().broker
   const graceMs = () => (parts.canFinishRequests() ? graceMsMax : 0)
   // A node of a cluster first has to learn the current metadata, or it would tell clients that their topics are gone.
@@ -124,18 +132,25 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   }
 
   const addressOf = (door: CountedDoor | null) => (door === null ? null : { host: settings.host, port: door.port })
-  const doors = { kafka: kafka.address, text: addressOf(text), http: addressOf(http), more: kafka.more }
+  const doors = {
+    kafka: kafka.address,
+    text: addressOf(text),
+    http: addressOf(http),
+    ...(metrics !== null && { metrics: { host: settings.host, port: metrics.port } }),
+    more: kafka.more,
+  }
   let loopDelay: LoopDelay | null = null
-  if (http !== null) {
-    loopDelay = serveRoutes(startup, parts, { doors, kafka, text, http })
+  if (http !== null || metrics !== null) {
+    loopDelay = serveRoutes(startup, parts, { doors, kafka, text })
     opened.defer(() => loopDelay?.close())
   }
   const admit = () => {
     isServing = true
     return Promise.all([kafka.admit(), text?.admit()])
   }
-  const abandon = () => Promise.all([kafka.close(0), text?.abandon(), http?.close(), loopDelay?.close()])
-  return { doors, kafka, text, http, admit, abandon }
+  const abandon = () =>
+    Promise.all([kafka.close(0), text?.abandon(), http?.close(), metrics?.close(), loopDelay?.close()])
+  return { doors, kafka, text, http, metrics, admit, abandon }
 }
 
 function openText(startup: Startup, parts: ListenerParts, port: number, opensLater: boolean): Promise<TextServer> {
@@ -189,7 +204,6 @@ interface OpenDoors {
   readonly doors: Doors
   readonly kafka: KafkaDoors
   readonly text: CountedDoor | null
-  readonly http: HttpServer
 }
 
 const loadAll = () => import('./http/routes/all.ts')
@@ -201,9 +215,9 @@ const basicRoutes = { load: loadBasic, table: new WriteTable(loadBasic) }
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
 
 /** From now on HTTP answers more than health. Its routes are loaded by the first request for one. */
-function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text, http }: OpenDoors): LoopDelay {
+function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text }: OpenDoors): LoopDelay {
   const { settings, host, log, onFatal, opened, startedAtMs } = startup
-  const { backend, authenticator } = parts
+  const { http, metrics, backend, authenticator } = parts
   const loopDelay = new LoopDelay(nodeClock)
   const subject = {
     broker: () => backend().broker,
@@ -212,7 +226,7 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     version: version(),
     startedAtMs,
     doors: () => doorTexts(doors),
-    connections: () => connectionsOf({ kafka, text, http }),
+    connections: () => connectionsOf({ kafka, text, http, metrics }),
     requestBytes: () => kafka.requestBytes,
     clientSettings: () => kafka.clientSettings(settings, authenticator),
     loopDelayMs: loopDelay.ms,
@@ -233,18 +247,19 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     pass: host.pass,
     callers,
     limits: kafka.sharedLimits,
-    onAdmitted: socket => http.admit(socket),
+    onAdmitted: socket => http?.admit(socket),
     clock: nodeClock,
     onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend(), error, path)),
   })
   opened.defer(() => writes.close(graceMsMax))
-  const build = async () => {
+  const build = async ({ pace }: HttpServer, load: () => Promise<{ readonly reads: ReadRoutes }>) => {
     await loadInSteps('fastify', import.meta.filename)
-    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), routes.load()])
+    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), load()])
     const onFault = (error: unknown, path: string) => reportFault(backend(), error, path)
-    return buildApp({ subject, reads, waits, callers, pace: http.pace, onFault })
+    return buildApp({ subject, reads, waits, callers, pace, onFault })
   }
-  http.serve(build, callers, writes)
+  http?.serve(() => build(http, routes.load), callers, writes)
+  metrics?.serve(() => build(metrics, async () => ({ reads: {} })), callers)
   return loopDelay
 }
 

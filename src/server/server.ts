@@ -86,7 +86,7 @@ export class Server implements AsyncDisposable {
     await mustHaveTokenKeys(settings)
     const store = await openObjectStore(startup)
     await checkNodeId(startup)
-    const http = await openHttp(startup, tls)
+    const { http, metrics } = await openHttp(startup, tls)
 
     const disk = await openDisk(startup, addOns)
     const transport = await peerTransport(startup, tls)
@@ -105,6 +105,7 @@ export class Server implements AsyncDisposable {
       onUsersGone: () => {
         kafka?.endLogins()
         listeners?.text?.endLogins()
+        http?.endLogins()
       },
       ...(intercept === undefined ? {} : { intercept }),
     })
@@ -121,6 +122,7 @@ export class Server implements AsyncDisposable {
 
     listeners = await openListeners(startup, {
       http,
+      metrics,
       tls,
       backend: () => engine.backend,
       authenticator,
@@ -202,6 +204,7 @@ export class Server implements AsyncDisposable {
       this.#parts.health.stopping()
       this.#parts.stateless?.unwatch()
       this.#parts.listeners.http?.stop()
+      this.#parts.listeners.metrics?.stop()
     }
     this.#closing ??= this.#opened.disposeAsync()
     return this.#closing

@@ -193,6 +193,31 @@ describe('every route', () => {
     await assertNothingShown(requestsFor(own).filter(request => !isWrite(request) && request.url !== '/metrics'))
   })
 
+  it('shows the configs of a topic only to a user with DescribeConfigs', async () => {
+    await using broker = await startBroker({ http: true })
+    const names = await populate(broker, 'some')
+    const change = { changes: [{ name: 'retention.ms', from: null, to: '987654321' }] }
+    await apiAt(portOf(broker.http))('PATCH', `/api/v1/topics/${names.topic}/configs`, change)
+    await apiAt(portOf(broker.http))('POST', '/api/v1/groups/late/setup', { topic: names.topic })
+    for (const [name, password] of Object.entries(users)) await broker.addUser(name, password)
+    await broker.addRule({ user: 'ada', operations: ['read', 'write'], topic: names.topic })
+    await broker.addRule({ user: 'ada', operations: 'read', group: 'some-', isPrefix: true })
+    await broker.addRule({ user: 'ada', operations: 'describe', cluster: true })
+    const ada = apiAt(portOf(broker.http), basic('ada', users.ada))
+    const showing = async () => {
+      const found = []
+      for (const request of requestsFor(names).filter(({ key }) => !key.endsWith('/take')))
+        if ((await send(ada, request)).text.includes('987654321')) found.push(request.key)
+      return found.sort()
+    }
+    assert.deepEqual(await showing(), [])
+    const late = await ada('POST', `/api/v1/topics/${names.topic}/records`, { records: [{ value: 'v', delayMs: 1e9 }] })
+    assert.match(late.text, /retention\.ms/)
+    assert.doesNotMatch(late.text, /987654321/)
+    await broker.addRule({ user: 'ada', operations: 'describe-configs', topic: names.topic })
+    assert.deepEqual(await showing(), ['GET /api/v1/topics/{name}', 'GET /api/v1/topics/{name}/configs'])
+  })
+
   it('refuses a foreign Host; and changes and records to a foreign page, and off loopback without a login', async () => {
     await using broker = await startBroker({ http: true })
     const requests = requestsFor(await populate(broker, 'some'))
@@ -203,6 +228,8 @@ describe('every route', () => {
     assert.ok(withRecords.length >= 6)
 
     assert.deepEqual(await outcomes(as({ host: 'rebound.example' }), requests), { FOREIGN_HOST: keysOf(requests) })
+    const foreign = await outcomes(as({ origin: 'http://203.0.113.7' }), requests)
+    assert.deepEqual(foreign, { FOREIGN_ORIGIN: keysOf(requests) })
     const guarded = [...withRecords, ...requests.filter(isWrite)]
     for (const page of [{ origin: 'http://127.0.0.1:1' }, { origin: 'null' }, { 'sec-fetch-site': 'same-site' }])
       assert.deepEqual(await outcomes(as(page), guarded), { FOREIGN_ORIGIN: keysOf(guarded) })

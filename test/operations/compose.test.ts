@@ -36,7 +36,7 @@ describe('containers', { skip: withoutPrivateNetworks() }, () => {
       const agent = new Agent(application)
       const inside = names.map(name => `${name}:19092`)
       assert.deepEqual(await agent.call('brokers', { brokers: inside.slice(0, 1) }), inside)
-      for (const name of names) assert.equal(await agent.call('get', `http://${name}:8080/metrics`), 200, name)
+      for (const name of names) assert.equal(await agent.call('get', `http://${name}:9404/metrics`), 200, name)
 
       const records = Array.from({ length: 30 }, (_, index) => `key-${index}`).sort()
       const produce = 'tidelog topic create tides --partitions 3 && tidelog produce tides -K :'

@@ -75,6 +75,9 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
       /SASLAuthenticationError/,
     )
     assert.equal(await client.call('get', `https://${service}:8080/metrics`, login.ssl), 401)
+    const scraped = `https://tidelog-0.tidelog-nodes.${namespace}.svc.cluster.local:9404/metrics`
+    assert.equal(await client.call('get', scraped, login.ssl), 401)
+    assert.equal(await client.call('get', scraped, { ...login.ssl, auth: firstUser }), 200)
   })
 
   it('serves the whole cluster through kubectl port-forward, and only with a password', async () => {

@@ -18,7 +18,7 @@ const readyMsMax = 60_000
 const stopMsMax = 40_000
 const lineMsMax = 30_000
 const readyLine =
-  /^tidelog ready kafka=\S+:(?<kafka>\d+)(?: text=\S+:(?<text>\d+))?(?: http=\S+:(?<http>\d+))?(?<more>(?: [A-Z]\S*=\S+)*) data=.*$/m
+  /^tidelog ready kafka=\S+:(?<kafka>\d+)(?: text=\S+:(?<text>\d+))?(?: http=\S+:(?<http>\d+))?(?: metrics=\S+:(?<metrics>\d+))?(?<more>(?: [A-Z]\S*=\S+)*) data=.*$/m
 
 export interface TidelogOptions {
   readonly dataDir: string
@@ -42,6 +42,7 @@ interface Ports {
   readonly kafka?: string
   readonly text?: string
   readonly http?: string
+  readonly metrics?: string
   /** Kafka's other listeners, as ` NAME=HOST:PORT` each. */
   readonly more?: string
 }
@@ -117,6 +118,10 @@ export class Tidelog implements AsyncDisposable {
   /** 0 where that door is closed. */
   get textPort(): number {
     return Number(this.#ports.text ?? 0)
+  }
+
+  get metricsPort(): number {
+    return Number(this.#ports.metrics ?? 0)
   }
 
   /** 0 where that door is closed. */

@@ -117,7 +117,7 @@ function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
   if (delayMs === undefined) return null
   if (!settings.allowsDelays) return invalid(`The topic ${name} has no delays; set tidelog.share.delay.enable=true.`)
   if (!settings.deletesOld || settings.retentionMs < 0 || delayMs < settings.retentionMs) return null
-  return invalid(`A delay of ${delayMs} ms outlasts the record: retention.ms of ${name} is ${settings.retentionMs}.`)
+  return invalid(`A delay of ${delayMs} ms outlasts the record; it must be less than retention.ms of ${name}.`)
 }
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })

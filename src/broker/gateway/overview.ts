@@ -76,8 +76,9 @@ export class Overview {
     return topic ?? null
   }
 
-  /** In order of name. */
-  configsOf(topic: Topic): ReadonlyMap<string, TopicConfig> {
+  /** In order of name. Null without DescribeConfigs on the topic. */
+  configsOf(topic: Topic): ReadonlyMap<string, TopicConfig> | null {
+    if (!this.#parts.access.check(this.#principal, accessRules.describeConfigs, topic.name)) return null
     const described = describeTopicConfigs(this.#parts.configs, topic, storageNodeCount(this.#parts.storage))
     return new Map(described.map(({ name, value, source }) => [name, { value, source: sourceNames[source] }]))
   }

@@ -100,6 +100,10 @@ function acknowledgeOf(op: string, topic: string, rest: string): TextCommand {
 export const isQueueCommand = (command: TextCommand): boolean =>
   command.do === 'later' || command.do === 'take' || command.do === 'acknowledge'
 
+/** `GET` and `SKIP` move a cursor that other clients share. */
+export const isChange = (command: TextCommand): boolean =>
+  !['fetch', 'state', 'metrics', 'help', 'refuse'].includes(command.do)
+
 const refuse = (reply: string): TextCommand => ({ do: 'refuse', reply })
 
 /** At the first two spaces; null for what is not there. */

@@ -88,10 +88,11 @@ async function listTopics({ see }: Seen, ask: PageAsk) {
 async function describeTopic({ see }: Seen, topic: Topic, ask: PageAsk) {
   const { items, next } = pageByNumber(topic.partitions, ask)
   const overview = see()
+  const configs = overview.configsOf(topic)
   return {
     ...headOf(topic),
     replicationFactor: replicationOf(topic),
-    configs: Object.fromEntries(overview.configsOf(topic)),
+    ...(configs !== null && { configs: Object.fromEntries(configs) }),
     partitions: (await overview.partitions(items)).map(partition => ({
       partition: partition.index,
       leader: partition.leader,

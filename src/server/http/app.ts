@@ -95,6 +95,8 @@ async function startFastify({ subject, reads, waits, callers, pace, onFault }: A
         const call = { params, query, signal: () => wait.signal, client } as ReadCall
         if (isPublic) return await run(seen, call)
         const result = await withinQuota(subject, caller, () => run(seen, call))
+        // It may have waited for its quota, for its turn or for other nodes.
+        callers.confirm(caller)
         if (!(result instanceof Streamed)) return result
         streams.requireRoom()
         reply.hijack()

@@ -103,10 +103,15 @@ export class Callers {
   /** For a long response: throws `HttpProblem` if the client would not be accepted any more. */
   confirm(caller: HttpCaller): void {
     const { proof, session } = caller
-    const isValid = proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(proof)
+    const isValid = this.isValid(caller)
     if (!isValid && session === null && proof?.credentials === null)
       throw loginRequired('the token is no longer valid', tokenHint)
     if (!isValid || (session !== null && this.sessions.use(session.id) === null)) throw sessionEnded()
+  }
+
+  /** Whether the client's credentials still hold. */
+  isValid(caller: HttpCaller): boolean {
+    return caller.proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(caller.proof)
   }
 
   /** How a client can log in from where this one is. */

@@ -33,20 +33,24 @@ describe('allowed hosts', () => {
     for (const host of [...near, ...odd, ...tricky, ...numbers]) assert.ok(!hosts.allows(host), host)
   })
 
-  it('may have pages that open WebSockets', () => {
+  it('may serve pages, but an address only if it is loopback or the one that is asked', () => {
     for (const origin of [undefined, 'http://localhost:3000', 'https://broker.example', 'http://[::1]:8080']) {
-      assert.ok(hosts.allowsOrigin(origin), origin)
+      assert.ok(hosts.allowsPage(origin, 'localhost:8080'), origin)
     }
+    assert.ok(hosts.allowsPage('http://192.0.2.1:3000', '192.0.2.1:8080'))
     for (const origin of [
       'null',
       '',
       'file://',
+      'http://192.0.2.7',
+      'https://[2001:db8::1]',
+      'http://127.0.0.1.evil.example',
       'http://evil.example',
       'localhost',
       'ftp://localhost',
       'http://a@localhost',
     ]) {
-      assert.ok(!hosts.allowsOrigin(origin), origin)
+      assert.ok(!hosts.allowsPage(origin, '192.0.2.1:8080'), origin)
     }
   })
 })

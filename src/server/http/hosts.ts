@@ -4,6 +4,7 @@
  * to. An address cannot be rebound, and is always one.
  */
 import { isIP } from 'node:net'
+import { isLoopback } from '../../platform/sockets/address.ts'
 
 export class AllowedHosts {
   readonly #names: ReadonlySet<string>
@@ -19,16 +20,15 @@ export class AllowedHosts {
     return host !== null && this.#allowsName(host)
   }
 
-  /** Of a WebSocket: browsers let every page open one, and say which page it was. Programs say nothing. */
-  allowsOrigin(header: string | undefined): boolean {
-    if (header === undefined) return true
-    const host = /^https?:\/\/([^/?#@]+)$/i.exec(header)?.[1]
-    return host !== undefined && this.allows(host)
-  }
-
-  /** Whether the operator has given this name or address. */
-  isNamed(host: string): boolean {
-    return this.#names.has(host)
+  /**
+   * The rule for web pages, which name themselves in the Origin header; programs send none. A page must come from loopback, from the
+   * `host` that its request asks for, or from a name or address that the operator has given. Any site can be served from an address.
+   */
+  allowsPage(origin: string | undefined, host: string | undefined): boolean {
+    if (origin === undefined) return true
+    const page = hostOf(authorityOf(origin))
+    if (page === null) return false
+    return isLocalName(page) || this.#names.has(page) || (page === hostOf(host ?? '') && this.#allowsName(page))
   }
 
   #allowsName(host: string): boolean {
@@ -36,6 +36,12 @@ export class AllowedHosts {
     return isIP(host) === 4 || host === 'localhost' || host.endsWith('.localhost') || this.#names.has(host)
   }
 }
+
+export const isLocalName = (name: string): boolean =>
+  isLoopback(name) || name === '[::1]' || name.endsWith('.localhost')
+
+/** Empty for the origin `null` of a sandboxed page or a file. */
+export const authorityOf = (origin: string): string => /^https?:\/\/([^/?#@]+)$/.exec(origin.toLowerCase())?.[1] ?? ''
 
 /** Without its port; null for what is none. */
 export function hostOf(header: string): string | null {

@@ -52,6 +52,8 @@ export interface HttpOptions {
   /** The paths that `Writes` will serve. They are known before, so that a starting node asks their clients to retry. */
   readonly writePaths?: WritePaths
   readonly pages?: Pages
+  /** The port of `--metrics-port`: it has no paths but `/metrics` and the health checks. */
+  readonly isForMetrics?: boolean
 }
 
 export interface WritePaths {
@@ -79,6 +81,8 @@ export interface Writes {
   serve(request: IncomingMessage, response: ServerResponse, path: string): void
   /** Ends the requests that wait. */
   stop(): void
+  /** Ends the waiting requests of users that have been deleted. */
+  endLogins(): void
 }
 
 const bounds = {
@@ -146,7 +150,8 @@ export class HttpServer {
   static async open(options: HttpOptions): Promise<HttpServer> {
     const server = new HttpServer(options)
     const { host, port } = options
-    server.#servers = await bind({ host, port, portOption: 'http-port', server: () => server.#newServer() })
+    const portOption = options.isForMetrics ? 'metrics-port' : 'http-port'
+    server.#servers = await bind({ host, port, portOption, server: () => server.#newServer() })
     return server
   }
 
@@ -175,6 +180,10 @@ export class HttpServer {
   /** Lets clients open WebSockets at a path. Whoever mounts it closes its sockets when the node stops. */
   webSocket(path: string, route: WebSocketRoute): void {
     this.#webSockets.mount(path, route)
+  }
+
+  endLogins(): void {
+    this.#writes?.endLogins()
   }
 
   /** Only health is answered any more: what the routes would tell of is being closed. */
@@ -415,8 +424,12 @@ export class HttpServer {
     return this.#options.hosts.allows(host) || isCertifiedAs(socket, hostOf(host ?? '') ?? '')
   }
 
-  #clientRefusal(request: IncomingMessage, { host }: Asked): Problem | null {
-    if (!this.#allowsHost(request, host)) return foreignHost(host ?? '')
+  #clientRefusal(request: IncomingMessage, asked: Asked): Problem | null {
+    if (!this.#allowsHost(request, asked.host)) return foreignHost(asked.host ?? '')
+    // The console's scripts hold no data, and must load behind any proxy, so that the console can show what is refused.
+    const isAllowed =
+      this.#guard.allowsPage(this.#guarded(request, asked)) || this.#options.pages?.wants(request, pathOf(request))
+    if (!isAllowed) return foreignOrigin(request.headers.origin ?? '')
     const uncertified = healthPaths.has(pathOf(request)) ? null : this.#callers?.certificateRefusal(request)
     // A node that is starting has not read its users yet, and one of them may be this client.
     if (uncertified) return this.#options.health.isReady ? uncertified : this.#notReady(request)
@@ -426,6 +439,8 @@ export class HttpServer {
   #refusalOf(request: IncomingMessage, asked: Asked): Problem | null {
     const refusal = this.#clientRefusal(request, asked)
     if (refusal !== null) return refusal
+    const path = pathOf(request)
+    if (this.#options.isForMetrics && path !== '/metrics' && !healthPaths.has(path)) return onlyMetrics
     const { method = '', headers } = request
     if (Number(headers['content-length'] ?? 0) > bounds.bodyBytesMax) {
       return problem(
@@ -440,7 +455,7 @@ export class HttpServer {
     if (hasBody(request)) {
       return problem('BODY_TOO_LARGE', 'this path accepts no body', 'send the request without one')
     }
-    return this.#webSockets.has(pathOf(request)) && method !== 'OPTIONS' ? onlyWebSockets : null
+    return this.#webSockets.has(path) && method !== 'OPTIONS' ? onlyWebSockets : null
   }
 
   #notReady(request: IncomingMessage): Problem {
@@ -485,10 +500,10 @@ export class HttpServer {
     }
     this.#plain.delete(socket as Socket)
     this.#admitted.delete(socket as Socket)
-    const writeRefusal = this.#guard.webSocketRefusalOf(this.#guarded(request, asked))
+    const refusals = this.#guard.webSocketRefusalsOf(this.#guarded(request, asked))
     const visitor = this.#callers?.visitor(request) ?? Promise.resolve(visitorOn(request.socket, null))
     visitor.then(
-      visitor => this.#webSockets.open(pathOf(request), request, socket, head, { visitor, writeRefusal }),
+      visitor => this.#webSockets.open(pathOf(request), request, socket, head, { visitor, refusals }),
       error => {
         if (error instanceof HttpProblem) refuseRaw(socket, error.problem)
         else socket.destroy()
@@ -500,9 +515,7 @@ export class HttpServer {
     const { hosts, health } = this.#options
     const { origin } = request.headers
     if (!this.#allowsHost(request, host)) return foreignHost(host ?? '')
-    if (!hosts.allowsOrigin(origin)) {
-      return problem('FOREIGN_ORIGIN', `the origin ${shown(origin ?? '')} may not connect here`, namesHint)
-    }
+    if (!hosts.allowsPage(origin, host)) return foreignOrigin(origin ?? '')
     if (request.method !== 'GET') return notServed(request.method ?? '')
     if (!health.isReady) return this.#notReady(request)
     const uncertified = this.#callers?.certificateRefusal(request)
@@ -560,12 +573,23 @@ const tooManyWebSockets = problem(
   'close one, or try again in a moment',
 )
 
+const onlyMetrics = problem(
+  'UNKNOWN_PATH',
+  'this port serves only metrics and health checks',
+  `ask for /metrics, ${[...healthPaths].join(', ')}`,
+)
+
 const onlyWebSockets = problem('UPGRADE_REQUIRED', 'this path is a WebSocket', 'connect with ws:// instead of http://')
 
 const namesHint = 'use localhost or an IP address, or start the node with --http-names'
 
 function foreignHost(host: string): Problem {
   return problem('FOREIGN_HOST', `this node does not accept the host name ${shown(host)}`, namesHint)
+}
+
+function foreignOrigin(origin: string): Problem {
+  const hint = 'serve the page from localhost, or name its host in --http-names'
+  return problem('FOREIGN_ORIGIN', `a web page from ${shown(origin)} may not use this node`, hint)
 }
 
 function notServed(method: string): Problem {

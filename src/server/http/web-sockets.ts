@@ -7,6 +7,7 @@ import { type Address, plainHost } from '../../platform/sockets/address.ts'
 import type { Visitor } from '../auth/caller.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import { type Problem, problem } from './problem.ts'
+import type { CommandRefusals } from './write-guard.ts'
 
 export interface WebSocketRoute {
   /** A longer message ends its connection with code 1009 and the reason. */
@@ -18,7 +19,7 @@ export interface WebSocketRoute {
 export interface WebSocketClient {
   readonly visitor: Visitor
   /** What `WriteGuard` says about it. */
-  readonly writeRefusal: Problem | null
+  readonly refusals: CommandRefusals
 }
 
 interface Mounted {

@@ -20,8 +20,12 @@ function verdicts(given: Case): { post: string | undefined; webSocket: string | 
   const socket = { remoteAddress: given.from ?? '::ffff:127.0.0.1', localAddress: given.to ?? '::1' }
   const headers = { 'content-type': 'application/json', ...given.headers }
   const guarded = { request: { socket, httpVersion, headers } as IncomingMessage, host, isAuthenticated }
-  const guard = new WriteGuard(policy, new AllowedHosts(['tides.example']))
-  return { post: guard.refusalOf(guarded)?.code, webSocket: guard.webSocketRefusalOf(guarded)?.code }
+  const hosts = new AllowedHosts(['tides.example'])
+  const guard = new WriteGuard(policy, hosts)
+  const webSocket = hosts.allowsPage(given.headers?.['origin'], host)
+    ? guard.webSocketRefusalsOf(guarded).queues?.code
+    : 'FOREIGN_ORIGIN'
+  return { post: guard.refusalOf(guarded)?.code, webSocket }
 }
 
 const allowed = { post: undefined, webSocket: undefined }
@@ -55,7 +59,8 @@ describe('the guard of requests that change something', () => {
     for (const origin of ['https://other.example', 'http://192.0.2.7:8080', 'null', '']) {
       assert.deepEqual(from(origin), both('FOREIGN_ORIGIN'), origin)
     }
-    assert.deepEqual(from('https://other.example', 'same-origin'), both('FOREIGN_ORIGIN'))
+    for (const origin of ['https://other.example', 'https://192.0.2.7'])
+      assert.deepEqual(from(origin, 'same-origin'), both('FOREIGN_ORIGIN'))
     for (const site of ['cross-site', 'same-site']) assert.equal(from(undefined, site).post, 'FOREIGN_ORIGIN')
     for (const origin of ['http://localhost:3000', 'https://tides.example']) {
       assert.deepEqual(from(origin), { post: 'FOREIGN_ORIGIN', webSocket: undefined })

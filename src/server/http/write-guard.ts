@@ -10,7 +10,7 @@ import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 import { bodyBytesMax } from '../../wire/json-bytes.ts'
 import type { ConsoleMode, HttpWrites } from '../settings/settings.ts'
 import { hasBody, isFromConsole } from './answer.ts'
-import { type AllowedHosts, hostOf } from './hosts.ts'
+import { type AllowedHosts, authorityOf, hostOf, isLocalName } from './hosts.ts'
 import { type Problem, problem } from './problem.ts'
 
 export interface GuardedRequest {
@@ -28,6 +28,12 @@ export type WriteKind = 'queue' | 'change' | 'preview'
 export interface Permissions {
   readonly changes: Problem | null
   readonly records: Problem | null
+}
+
+/** Why a client of the text protocol may not change anything, and may not use queues. */
+export interface CommandRefusals {
+  readonly changes: Problem | null
+  readonly queues: Problem | null
 }
 
 /** Browsers send an Origin header with every request that may change something. */
@@ -70,25 +76,23 @@ export class WriteGuard {
     }
   }
 
-  /**
-   * The same for the queue commands on a WebSocket. Its page is always served by another port, so the origin's host must be loopback,
-   * the node's own or one that the operator has named. Any other IP address is foreign.
-   */
-  webSocketRefusalOf(guarded: GuardedRequest): Problem | null {
-    const { origin } = guarded.request.headers
-    const page = origin === undefined ? null : (hostOf(authorityOf(origin)) ?? '')
-    const isOwn = page === null || isLocalName(page) || page === hostOf(guarded.host ?? '') || this.#hosts.isNamed(page)
-    return isOwn ? this.#clientRefusal(guarded) : foreignPage
+  /** For a WebSocket, whose page has passed `AllowedHosts.allowsPage`. `--http-writes` covers only the commands of queues. */
+  webSocketRefusalsOf(guarded: GuardedRequest): CommandRefusals {
+    const changes = this.#isConsoleReadOnly && isFromPage(guarded.request) ? readOnly : null
+    return { changes, queues: changes ?? this.#clientRefusal(guarded) }
+  }
+
+  /** For every route. The console's own page passes also under a name that only the node's certificate has. */
+  allowsPage({ request: { headers }, host }: GuardedRequest): boolean {
+    return this.#hosts.allowsPage(headers.origin, host) || isSameOrigin(headers.origin, host)
   }
 
   #isOwnPage({ request, host }: GuardedRequest): boolean {
     const { origin, 'sec-fetch-site': site } = request.headers
     if (site !== undefined && site !== 'same-origin' && site !== 'none') return false
-    if (origin === undefined) return true
-    const authority = authorityOf(origin)
-    if (authority !== '' && authority === host?.toLowerCase()) return true
+    if (origin === undefined || isSameOrigin(origin, host)) return true
     // Behind a proxy that replaces the Host header, only the browser knows that the origin is the same.
-    return site === 'same-origin' && this.#hosts.allowsOrigin(origin)
+    return site === 'same-origin' && this.#hosts.allowsPage(origin, host)
   }
 
   #clientRefusal(guarded: GuardedRequest): Problem | null {
@@ -111,10 +115,7 @@ function isLocal({ request: { socket, headers, httpVersion }, host }: GuardedReq
   )
 }
 
-const isLocalName = (name: string) => isLoopback(name) || name === '[::1]' || name.endsWith('.localhost')
-
-/** Empty for the origin `null` of a sandboxed page or a file. */
-const authorityOf = (origin: string) => /^https?:\/\/([^/?#@]+)$/.exec(origin.toLowerCase())?.[1] ?? ''
+const isSameOrigin = (origin = '', host = '') => host !== '' && authorityOf(origin) === host.toLowerCase()
 
 function bodyRefusal(request: IncomingMessage): Problem | null {
   const { headers, method } = request

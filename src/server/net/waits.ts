@@ -1,13 +1,13 @@
 /** The requests of a listener that wait for jobs. Each wait ends when its client has gone, and all end when the node stops. */
 export class Waits {
-  readonly #open = new Set<AbortController>()
+  readonly #open = new Map<AbortController, () => boolean>()
   #isStopped = false
 
   /** The caller aborts it when the client has gone, and passes it to `end` when the request is over. */
-  begin(): AbortController {
+  begin(isLoginValid = () => true): AbortController {
     const wait = new AbortController()
     if (this.#isStopped) wait.abort()
-    this.#open.add(wait)
+    this.#open.set(wait, isLoginValid)
     return wait
   }
 
@@ -15,8 +15,13 @@ export class Waits {
     this.#open.delete(wait)
   }
 
+  /** Ends the waits of users that have been deleted. */
+  endLogins(): void {
+    for (const [wait, isLoginValid] of this.#open) if (!isLoginValid()) wait.abort()
+  }
+
   stop(): void {
     this.#isStopped = true
-    for (const wait of this.#open) wait.abort()
+    for (const wait of this.#open.keys()) wait.abort()
   }
 }

@@ -54,6 +54,12 @@ export const optionTable = [
     help: 'the HTTP port (health, metrics, JSON API); 0 picks a free one, off disables the listener',
   },
   {
+    name: 'metrics-port',
+    value: 'PORT',
+    default: 'off',
+    help: 'a port that serves only metrics and health checks, for Prometheus and load balancers; 0 picks a free one',
+  },
+  {
     name: 'http-names',
     value: 'NAME,…',
     default: null,

@@ -61,6 +61,8 @@ export interface Settings {
   /** Null: the door stays closed. */
   readonly textPort: DoorPort | null
   readonly httpPort: DoorPort | null
+  /** Left out unless it is set. */
+  readonly metricsPort?: DoorPort | null
   /** Names by which HTTP may be asked, besides those of loopback, the host and the advertised one. */
   readonly httpNames: readonly string[]
   /** Left out for `local`. */
@@ -274,6 +276,7 @@ function interpret(
     makesCertificate,
     textPort: read('text-port', parseDoorPort),
     httpPort: read('http-port', parseDoorPort),
+    ...(find('metrics-port') && { metricsPort: read('metrics-port', parseDoorPort) }),
     httpNames: read('http-names', parseNames) ?? [],
     ...(find('http-writes') && { httpWrites: read('http-writes', oneOf(httpWrites)) }),
     ...(find('console') && { console: read('console', oneOf(consoleModes)) }),

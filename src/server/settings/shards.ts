@@ -63,6 +63,7 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
       })) ?? null,
     textPort: raisedDoor(settings.textPort),
     httpPort: raisedDoor(settings.httpPort),
+    ...(settings.metricsPort && { metricsPort: raisedDoor(settings.metricsPort) }),
     // The cluster comes back with the first, and the others join it: their directories are empty.
     restore: index === 0 && settings.restore,
     // All show the one that was made before they were started.
@@ -148,13 +149,15 @@ function partOf(bytes: number, shards: number): number {
 }
 
 /** The ports that somebody asked for; the others may be taken, and such a door stays closed. */
-export function portsOfShard({ host, port, listeners, textPort, httpPort, cluster }: Settings): readonly WantedPort[] {
+export function portsOfShard(settings: Settings): readonly WantedPort[] {
+  const { host, port, listeners, textPort, httpPort, metricsPort, cluster } = settings
   const ports: WantedPort[] = []
   for (const listener of listeners ?? [{ host, port }])
     ports.push({ host: listener.host, port: listener.port, portOption: 'port' })
   if (cluster?.join !== undefined) ports.push({ ...cluster.listen, portOption: 'peer-port' })
   if (textPort?.isGiven) ports.push({ host, port: textPort.port, portOption: 'text-port' })
   if (httpPort?.isGiven) ports.push({ host, port: httpPort.port, portOption: 'http-port' })
+  if (metricsPort) ports.push({ host, port: metricsPort.port, portOption: 'metrics-port' })
   return ports.filter(({ port }) => port !== 0)
 }
 

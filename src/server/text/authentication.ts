@@ -15,6 +15,7 @@ export interface TextClientParts {
 }
 
 const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
+const loginOver: TextReply = { text: 'ERR the credentials are no longer valid' }
 
 export class TextClient {
   readonly #parts: TextClientParts
@@ -42,7 +43,13 @@ export class TextClient {
     if (authenticator.mechanisms !== null && user !== undefined && password !== undefined) {
       return this.#logIn(user, password)
     }
-    return this.isGuest && 'text' in content ? needsLogin : run(content, this.#visitor, watch)
+    if (this.isGuest && 'text' in content) return needsLogin
+    // The connection closes soon, but commands may have waited behind another, or for a record.
+    if (this.whyOver !== null) return loginOver
+    const reply = await run(content, this.#visitor, watch)
+    if (reply.settled === undefined || this.whyOver === null) return reply
+    reply.settled(false)
+    return loginOver
   }
 
   async #logIn(user: string, password: string): Promise<TextReply> {

@@ -4,7 +4,7 @@
  */
 import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import { isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
+import { isChange, isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
 import { TextDoor, type TextReply } from '../../broker/text/text-service.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -14,8 +14,8 @@ import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
 import { type Caller, type Visitor, visitorFrom } from '../auth/caller.ts'
 import { CallerGateways } from '../auth/caller-gateways.ts'
-import type { Problem } from '../http/problem.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
+import type { CommandRefusals } from '../http/write-guard.ts'
 import type { LoginLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
@@ -110,8 +110,8 @@ export class TextServer {
   get webSocketRoute(): WebSocketRoute {
     return {
       messageBytesMax: Math.min(this.#options.limits.frameBytesMax, messageBytesLimit),
-      onConnection: (socket, remote, { visitor, writeRefusal }) =>
-        this.#sockets.accept(socket, remote, this.#clientOf(visitor, writeRefusal)),
+      onConnection: (socket, remote, { visitor, refusals }) =>
+        this.#sockets.accept(socket, remote, this.#clientOf(visitor, refusals)),
     }
   }
 
@@ -127,13 +127,14 @@ export class TextServer {
     await Promise.all([this.#listener?.close(0), this.#sockets.close(0)])
   }
 
-  /** `queueRefusal`: why a client of the HTTP port may not use queues. */
-  #clientOf(visitor: Visitor, queueRefusal: Problem | null = null): TextClient {
+  /** `refusals`: for a client of the HTTP port. */
+  #clientOf(visitor: Visitor, refusals?: CommandRefusals): TextClient {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
       if (!('text' in content)) return { text: content.fault }
       const command = parseCommand(content.text)
-      if (queueRefusal !== null && isQueueCommand(command)) return { text: `ERR ${queueRefusal.message}` }
+      const refusal = isQueueCommand(command) ? refusals?.queues : isChange(command) && refusals?.changes
+      if (refusal) return { text: `ERR ${refusal.message}` }
       return pass(() => this.#run(command, caller, watch))
     }
     return new TextClient(visitor, { authenticator, run })

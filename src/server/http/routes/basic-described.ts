@@ -247,23 +247,30 @@ export const listingOperations: Operations = {
     id: 'describeTopic',
     summary: "A topic's configs, and a page of its partitions",
     query: pageQuery,
-    response: object({
-      ...topicHead,
-      configs: map(object({ value: nullable(string()), source: oneOf(['topic', 'broker', 'default']) })),
-      partitions: array(
-        object({
-          partition: integer(),
-          leader: integer(),
-          leaderEpoch: integer(),
-          replicas: nodeIds,
-          inSyncReplicas: nodeIds,
-          start: integer('The first readable offset.'),
-          end: integer('The offset after the last record.'),
-          bytes: integer(),
-        }),
-      ),
-      next: nextPage,
-    }),
+    response: object(
+      {
+        ...topicHead,
+        partitions: array(
+          object({
+            partition: integer(),
+            leader: integer(),
+            leaderEpoch: integer(),
+            replicas: nodeIds,
+            inSyncReplicas: nodeIds,
+            start: integer('The first readable offset.'),
+            end: integer('The offset after the last record.'),
+            bytes: integer(),
+          }),
+        ),
+        next: nextPage,
+      },
+      {
+        configs: map(
+          object({ value: nullable(string()), source: oneOf(['topic', 'broker', 'default']) }),
+          'Left out for a user without DescribeConfigs on the topic.',
+        ),
+      },
+    ),
   },
   'GET /api/v1/topics/:name/segments': {
     id: 'listSegments',

@@ -14,7 +14,7 @@ import { CallerGateways } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { Waits } from '../../net/waits.ts'
 import { answer, refuse } from '../answer.ts'
-import type { Callers } from '../callers.ts'
+import type { Callers, HttpCaller } from '../callers.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
 import type { PathParams } from '../read-route.ts'
 import type { Writes } from '../server.ts'
@@ -71,6 +71,10 @@ export class WriteService implements Writes {
     this.#parts.waits.stop()
   }
 
+  endLogins(): void {
+    this.#parts.waits.endLogins()
+  }
+
   /** Gives the requests in flight `graceMs` to finish. */
   async close(graceMs: number): Promise<void> {
     this.stop()
@@ -110,11 +114,12 @@ export class WriteService implements Writes {
             signal: () => {
               // A request that waits must not keep memory from producers.
               body.release()
-              return this.#signalOf(request.socket, ends)
+              return this.#signalOf(request.socket, caller, ends)
             },
           }),
         )
       })
+      if (ends.length > 0) this.#confirmAfterWait(caller, reply)
       changes.note(change, reply)
       this.#respond(request, response, reply)
     } catch (error) {
@@ -123,6 +128,16 @@ export class WriteService implements Writes {
     } finally {
       body.release()
       for (const end of ends) end()
+    }
+  }
+
+  /** A user that was deleted during the wait gets no records; they go back to their queue. */
+  #confirmAfterWait(caller: HttpCaller, { onUnsent }: Reply): void {
+    try {
+      this.#parts.callers.confirm(caller)
+    } catch (error) {
+      onUnsent?.()
+      throw error
     }
   }
 
@@ -145,8 +160,8 @@ export class WriteService implements Writes {
   }
 
   /** Adds to `ends` what is to be done when the request is over. */
-  #signalOf(socket: Socket, ends: (() => void)[]): AbortSignal {
-    const wait = this.#parts.waits.begin()
+  #signalOf(socket: Socket, caller: HttpCaller, ends: (() => void)[]): AbortSignal {
+    const wait = this.#parts.waits.begin(() => this.#parts.callers.isValid(caller))
     const abort = () => wait.abort()
     if (!socket.writable) abort()
     socket.on('close', abort)
