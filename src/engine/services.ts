@@ -95,7 +95,8 @@ export class Services {
     })
     this.retention = new RetentionTicks({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
     const waitsForStore = () => this.diskless?.isStalled === true
-    this.health = new ClusterHealth({ clock, node, storage, others, waitsForStore, onEvent })
+    const serviceFailures = () => [...(compute.failures ?? []), ...(this.archive?.parts.life.failures ?? [])]
+    this.health = new ClusterHealth({ clock, node, storage, others, waitsForStore, serviceFailures, onEvent })
     this.#replication = new ReplicationKeeper({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 

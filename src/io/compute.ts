@@ -8,6 +8,8 @@ import type { FileSum, Remote, RoundStart, RoundWork } from './compaction.ts'
 import type { ScanJob, Scanned, ScanRefused } from './record-scan.ts'
 
 export interface Compute {
+  /** A sentence for each thread that has died and does not run again yet. Left out where there are no threads. */
+  readonly failures?: readonly string[]
   /**
    * Decompresses the records of a batch; rejects with `CORRUPT`, with `TOO_LARGE` past `bytesMax`, and with `REFUSED` where the
    * codec is not installed.

@@ -1,6 +1,5 @@
 /** `tidelog backup`: asks the broker for a moment, takes what is known from the backup before, fetches the rest, and checks what is new. */
 import * as fs from 'node:fs/promises'
-import { constants, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
@@ -12,6 +11,7 @@ import {
   listBackupApi,
   readBackupApi,
 } from '../../broker/internal/backups.ts'
+import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { type Asking, withBroker } from '../client/broker-ask.ts'
@@ -62,7 +62,7 @@ export async function backup(
 ): Promise<void> {
   const signal = interrupted()
   // The broker may be on the same machine, and whoever asks it for something goes first.
-  setPriority(constants.priority.PRIORITY_LOW)
+  lowerPriority(19)
   await fs.mkdir(folder, { recursive: true })
   const lock = await lockDataDir(folder).catch(error => {
     if (!(error instanceof TidelogError) || error.code !== 'DATA_DIR_IN_USE') throw error

@@ -21,6 +21,7 @@ const problemCodes = {
   METADATA_BEHIND: 'degraded',
   STORE_STOPPED: 'degraded',
   STORE_UNREACHABLE: 'degraded',
+  SERVICE_FAILING: 'degraded',
   ADDRESS_CONFLICT: 'degraded',
   NODE_DOWN: 'degraded',
   NODE_UNREACHABLE: 'degraded',
@@ -80,6 +81,10 @@ export function metadataBehind(nodeId: NodeId): ClusterProblem {
 
 export function storeStopped(nodeId: NodeId, why: string): ClusterProblem {
   return { code: 'STORE_STOPPED', message: `node ${nodeId} has stopped using the object store: ${why}` }
+}
+
+export function servicesFailing(nodeId: NodeId, failures: readonly string[]): ClusterProblem[] {
+  return failures.map(why => ({ code: 'SERVICE_FAILING', message: `node ${nodeId}: ${why}` }))
 }
 
 export function nodesText(nodeIds: readonly NodeId[]): string {

@@ -143,6 +143,8 @@ export interface Health {
   readonly isRestoring: boolean
   /** Producers of stored topics have waited long for the object store at this node. */
   readonly waitsForStore: boolean
+  /** A sentence for each worker thread or background task of this node that does not work. */
+  readonly serviceFailures: readonly string[]
   /** Asks all nodes that are up for their corrupt replicas, and for other problems that only they know of. */
   askNodes(): Promise<{ readonly corruption: CorruptionReport; readonly nodeProblems: readonly ClusterProblem[] }>
   /** A command of feature level 10, which a node of an earlier release that is down does not block. */

@@ -294,7 +294,8 @@ export class Diskless implements CacheWatcher {
     }
     this.#work.set(
       name,
-      task()
+      this.#parts.life
+        .watch(`${name} of stored segments`, task())
         .catch(failed)
         .finally(() => this.#work.delete(name)),
     )

@@ -11,7 +11,13 @@ import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import { inTurns } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
-import { type ClusterProblem, type Findings, metadataBehind, storeStopped } from '../api/cluster-findings.ts'
+import {
+  type ClusterProblem,
+  type Findings,
+  metadataBehind,
+  servicesFailing,
+  storeStopped,
+} from '../api/cluster-findings.ts'
 import { Debounce } from '../api/debounce.ts'
 import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
 import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
@@ -34,6 +40,7 @@ export interface ClusterHealthParts {
   readonly storage: Pick<Storage, 'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive'>
   readonly others: () => OtherCopies | null
   readonly waitsForStore: () => boolean
+  readonly serviceFailures: () => readonly string[]
   readonly onEvent: (event: BrokerEvent) => void
 }
 
@@ -103,6 +110,7 @@ export class ClusterHealth implements Health {
         ...ofStore,
         ...(this.waitsForStore ? [storeUnavailable(node.peer.nodeId)] : []),
         ...storeUnreachable(node),
+        ...servicesFailing(node.peer.nodeId, this.serviceFailures),
         ...ofTakeovers,
         ...sharing.problems,
       ],
@@ -116,6 +124,10 @@ export class ClusterHealth implements Health {
 
   get waitsForStore(): boolean {
     return this.#parts.waitsForStore()
+  }
+
+  get serviceFailures(): readonly string[] {
+    return this.#parts.serviceFailures()
   }
 
   get isRestoring(): boolean {
@@ -136,7 +148,9 @@ export class ClusterHealth implements Health {
         ? [{ code: 'CATCHING_UP', message: `node ${nodeId} is still checking the replicas in its backup` }]
         : [],
     )
-    return { corruption: this.#corruptionWith(replicas), nodeProblems: [...storeProblems, ...waiting, ...restoring] }
+    const failing = responses.flatMap(([nodeId, health]) => servicesFailing(nodeId, health?.serviceFailures ?? []))
+    const nodeProblems = [...storeProblems, ...waiting, ...restoring, ...failing]
+    return { corruption: this.#corruptionWith(replicas), nodeProblems }
   }
 
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {

@@ -12,3 +12,15 @@ test('a cluster is not healthy while a restored node has yet to report what its 
   node.lifeBegun()
   assert.equal((await world.health(1)).status, 'healthy')
 })
+
+test('a cluster is not healthy while a worker thread of any node is dead', async t => {
+  await using world = await OperatedCluster.start(3)
+  const why = 'the compaction thread has died: no luck'
+  const dead = t.mock.getter(world.cluster.node(2).engine.health, 'serviceFailures', () => [why])
+  for (const asked of [1, 2]) {
+    const { status, problems } = await world.health(asked)
+    assert.deepEqual([status, problems], ['degraded', [{ code: 'SERVICE_FAILING', message: `node 2: ${why}` }]])
+  }
+  dead.mock.restore()
+  assert.equal((await world.health(1)).status, 'healthy')
+})

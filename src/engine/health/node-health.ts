@@ -46,6 +46,7 @@ export const nodeHealthApi = peerApi(
       isRestoring: bool,
       waitsForStore: tagged(0, 0, bool, false),
       reachesStore: tagged(20, 0, bool, false),
+      serviceFailures: tagged(30, 0, array(string), []),
     },
   }),
 )
@@ -58,6 +59,7 @@ export interface NodeHealth {
   readonly isRestoring: boolean
   /** Its producers of stored topics have waited long for the object store. */
   readonly waitsForStore: boolean
+  readonly serviceFailures: readonly string[]
 }
 
 /** Null for a node that did not respond. */

@@ -8,6 +8,7 @@ import type { Clock } from '../../io/clock.ts'
 export class Lifetime {
   readonly #clock: Clock
   readonly #waiting = new Set<(error: TidelogError) => void>()
+  readonly #failures = new Map<string, string>()
   #isOver = false
 
   constructor(clock: Clock) {
@@ -16,6 +17,20 @@ export class Lifetime {
 
   get isOver(): boolean {
     return this.#isOver
+  }
+
+  /** For health: a sentence for each recurring task whose last run failed unexpectedly. */
+  get failures(): readonly string[] {
+    return [...this.#failures.values()]
+  }
+
+  /** Notes how a run of a recurring task ends. A `TidelogError` is an operating error, such as the store's, and health has other words for those. */
+  watch(name: string, run: Promise<void>): Promise<void> {
+    run.then(
+      () => this.#failures.delete(name),
+      error => error instanceof TidelogError || this.#failures.set(name, `the task "${name}" fails: ${String(error)}`),
+    )
+    return run
   }
 
   /** What `task` comes to, or `CLOSED` as soon as the end is there. */

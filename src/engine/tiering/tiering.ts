@@ -258,8 +258,8 @@ export class Archive {
   }
 
   #look(task: ArchiveTask): void {
-    const look = task
-      .look()
+    const look = this.#life
+      .watch(task.name, task.look())
       .catch(error => this.#failed(task, error))
       .finally(() => {
         this.#looks.delete(look)

@@ -1,9 +1,9 @@
 /** The thread behind `compute.ts` for compaction. Rounds live here from their first job to their end, with the memory that they take. */
-import { setPriority } from 'node:os'
 import { TidelogError } from '../../base/errors.ts'
 import type { RoundStart } from '../../io/compaction.ts'
 import { Round, Sum } from '../../log/compaction/round-work.ts'
 import { inheritFastSums } from '../native/fast-sums.ts'
+import { lowerPriority } from '../priority.ts'
 import { compress } from './compress.ts'
 import { decompress } from './decompress.ts'
 import { answerJobs } from './worker-port.ts'
@@ -21,7 +21,7 @@ type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>
  * threads; elsewhere this would be that of the whole broker.
  */
 const niceness = 5
-if (process.platform === 'linux') setPriority(niceness)
+if (process.platform === 'linux') lowerPriority(niceness)
 inheritFastSums()
 
 const works = new Map<number, Methods>()

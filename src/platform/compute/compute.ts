@@ -24,6 +24,10 @@ export class NodeCompute implements Compute {
     this.#search = new WorkerThread(clock, 'search')
   }
 
+  get failures(): readonly string[] {
+    return [this.#prompt, this.#patient, this.#search].flatMap(({ failure }) => failure ?? [])
+  }
+
   async decompress(codec: Codec, bytes: Rope, bytesMax: number): Promise<Buffer> {
     return bufferOf(await this.#do({ do: 'decompress', codec, bytesMax, bytes: joined(bytes) }))
   }

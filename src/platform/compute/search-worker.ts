@@ -1,13 +1,13 @@
 /** The thread behind `compute.ts` for scans of records. It is apart from the others so that no producer waits behind a search. */
-import { setPriority } from 'node:os'
 import { TidelogError } from '../../base/errors.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
+import { lowerPriority } from '../priority.ts'
 import { scanRecords } from './record-scan.ts'
 import { answerJobs } from './worker-port.ts'
 
 /** As for compaction. Linux has priorities for threads; elsewhere this would be that of the whole broker. */
 const niceness = 5
-if (process.platform === 'linux') setPriority(niceness)
+if (process.platform === 'linux') lowerPriority(niceness)
 
 function run(job: ScanJob): Scanned | ScanRefused {
   try {

@@ -5,7 +5,8 @@ import { invariant } from '../../base/invariant.ts'
 
 export interface Numbered<Job> {
   readonly id: number
-  readonly job: Job
+  /** Null asks only whether the thread works. */
+  readonly job: Job | null
 }
 
 export type Answer =
@@ -27,6 +28,7 @@ export function answerJobs<Job, Result>(
   const port = parentPort
   invariant(port !== null, 'a worker runs in a thread of its own')
   port.on('message', ({ id, job }: Numbered<Job>) => {
+    if (job === null) return port.postMessage({ id, result: null } satisfies Answer)
     try {
       const result = run(job)
       const memory = memoryOf(result).filter(changesHands)

@@ -3,12 +3,14 @@
  * ends when nobody had use for it for a while. Its other side: `worker-port.ts`.
  */
 import { type Transferable, Worker } from 'node:worker_threads'
-import { TidelogError } from '../../base/errors.ts'
+import { asError, TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Answer, Numbered } from './worker-port.ts'
 
 const idleMsMax = 30_000
+/** After its death a thread is started again without a job, so that health learns whether it can run. */
+const probeMs = 10_000
 /** The sources run as they are; in the package they are compiled. */
 const ending = import.meta.filename.endsWith('.ts') ? 'ts' : 'js'
 
@@ -20,11 +22,14 @@ interface Waiting {
 }
 
 export class WorkerThread {
+  /** Why the thread died, until another has answered. */
+  failure: string | null = null
   readonly #clock: Clock
   readonly #name: ThreadName
   readonly #waiting = new Map<number, Waiting>()
   #worker: Worker | null = null
   #idleTimer: Timer | null = null
+  #probeTimer: Timer | null = null
   #users = 0
   #nextId = 0
   #closed = false
@@ -35,13 +40,13 @@ export class WorkerThread {
   }
 
   /** `transfer`: memory of the job that changes hands instead of being copied. */
-  do(job: object, transfer: readonly Transferable[] = []): Promise<unknown> {
+  do(job: object | null, transfer: readonly Transferable[] = []): Promise<unknown> {
     if (this.#closed) return Promise.reject(this.#closing())
     return new Promise((resolve, reject) => {
       const id = this.#nextId++
       this.#waiting.set(id, { resolve, reject })
       this.hold()
-      this.#running().postMessage({ id, job } satisfies Numbered<object>, transfer)
+      this.#running()?.postMessage({ id, job } satisfies Numbered<object>, transfer)
     })
   }
 
@@ -61,6 +66,7 @@ export class WorkerThread {
   /** Ends the thread; jobs that wait are rejected with `CLOSED`. */
   async close(): Promise<void> {
     this.#closed = true
+    this.#probeTimer?.cancel()
     this.#rejectAll(this.#closing())
     await this.#stop()
   }
@@ -69,20 +75,28 @@ export class WorkerThread {
     return new TidelogError('CLOSED', `${this.#name}: the node is closing`)
   }
 
-  #running(): Worker {
+  /** Null where the system gives no thread, as at a container's limit of processes. */
+  #running(): Worker | null {
     if (this.#worker !== null) return this.#worker
     const file = new URL(`./${this.#name}-worker.${ending}`, import.meta.url)
-    const worker = new Worker(file, { name: `tidelog-${this.#name}` })
-    worker.unref()
-    worker.on('message', answer => this.#settle(answer))
-    worker.on('error', error => this.#lose(worker, error))
-    this.#worker = worker
-    return worker
+    try {
+      const worker = new Worker(file, { name: `tidelog-${this.#name}` })
+      const lose = (cause: unknown) => this.#worker === worker && this.#lose(cause)
+      worker.unref()
+      worker.on('message', answer => this.#settle(answer))
+      worker.on('error', lose)
+      worker.on('exit', code => lose(new Error(`it exited with code ${code}`)))
+      this.#worker = worker
+    } catch (error) {
+      this.#lose(error)
+    }
+    return this.#worker
   }
 
   #settle(answer: Answer): void {
     const waiting = this.#waiting.get(answer.id)
     if (waiting === undefined) return
+    this.failure = null
     this.#waiting.delete(answer.id)
     this.letGo()
     if (!('code' in answer)) waiting.resolve(answer.result)
@@ -91,11 +105,14 @@ export class WorkerThread {
   }
 
   /** A thread that died (out of memory, for one) fails the jobs it had; the next job starts another. */
-  #lose(worker: Worker, cause: unknown): void {
-    if (this.#worker === worker) this.#worker = null
-    this.#rejectAll(
-      new TidelogError('OVERLOADED', `${this.#name}: the worker thread ended while it had this job`, cause),
-    )
+  #lose(cause: unknown): void {
+    this.#worker = null
+    this.failure = `the ${this.#name} thread has died: ${asError(cause).message}`
+    this.#rejectAll(new TidelogError('OVERLOADED', this.failure, cause))
+    this.#probeTimer?.cancel()
+    this.#probeTimer = this.#clock.setTimer(probeMs, () => {
+      if (this.failure !== null) this.do(null).catch(() => {})
+    })
   }
 
   #rejectAll(error: Error): void {

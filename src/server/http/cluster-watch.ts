@@ -1,5 +1,6 @@
 /** Tells the health checks what is wrong with the cluster, without going through all partitions for each of them. */
 
+import { servicesFailing } from '../../engine/api/cluster-findings.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { type ClusterView, viewCluster, whyNotCaughtUp } from '../../engine/health/cluster-view.ts'
 import { corruptionProblems } from '../../engine/health/corruption-report.ts'
@@ -23,7 +24,12 @@ export function watchCluster(health: Health, engine: Engine, clock: Clock): void
   // A standalone node has all the replicas that there can be.
   const isStandalone = () => engine.node.others.length === 0
   health.watchCluster(() =>
-    isStandalone() ? corruptionProblems(engine.health.ownCorruption(), false) : view().problems,
+    isStandalone()
+      ? [
+          ...corruptionProblems(engine.health.ownCorruption(), false),
+          ...servicesFailing(engine.nodeId, engine.health.serviceFailures),
+        ]
+      : view().problems,
   )
   health.watchReplicas(() => (isStandalone() ? [] : whyNotCaughtUp(view(), engine.nodeId)))
 }
