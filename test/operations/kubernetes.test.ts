@@ -65,7 +65,7 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
   })
 
   it('is closed to clients without TLS or a password', async () => {
-    const { service, login, client } = deployed
+    const { namespace, service, login, firstUser, client } = deployed
     const config = { brokers: [`${service}:9092`], retry: { retries: 0 } }
     const guessed = { ...login.sasl, password: 'a guess' }
     await assert.rejects(client.call('brokers', config), /Closed connection|ECONNRESET/)
