@@ -71,5 +71,10 @@ export const verbs: readonly Verb[] = [
     summary: 'Move a stopped node’s journal to another disk, or back.',
     load: () => import('./move-journal/command.ts'),
   },
+  {
+    name: 'rejoin',
+    summary: 'Let a data directory that the cluster refuses join again.',
+    load: () => import('./rejoin/command.ts'),
+  },
   { name: 'health', summary: 'Check whether a broker is ready.', load: () => import('./health/command.ts') },
 ]

@@ -239,6 +239,7 @@ export function commandFor(metadata: Metadata, step: Step): Command {
     }
     case 'recoverPartition':
       return { do: what, ...versioned, survivors: [one.nodeId], remnants, nowMs: pick }
+    case 'takeBack':
     case 'shortenReplica':
       return {
         do: what,

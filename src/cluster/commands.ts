@@ -82,8 +82,10 @@ export const elastic = 10
 export const diskless = 11
 /** Group configs, and the records of consumer, share and streams groups, which earlier programs would drop. */
 export const queues = 12
-/** A node takes forwarded requests (`broker/relay/`). Nodes only register this level: nothing raises the metadata to it. */
+/** A node takes forwarded requests (`broker/relay/`). It is enough that nodes register this level. */
 export const forwarding = 13
+/** Replicas that a disk brings back when it rejoins. */
+export const rejoins = 13
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */
@@ -442,6 +444,8 @@ export const commandTables = {
     0,
     queues,
   ),
+  /** A disk that has rejoined holds a segment up to `end`, and no other disk does. */
+  takeBack: row(100, 'TakeBack', { ...partition, segment: segmentId, replica, end: offset, bytes: int64 }, 0, rejoins),
 } as const
 
 type Tables = typeof commandTables

@@ -19,6 +19,9 @@ export const sameEra = 0
 /** Of `segmentIdBefore`: nobody has looked yet. */
 const unknownId = -1
 
+/** Of `journalDiskId`: it is `diskId`. */
+const sameDisk = '0'.repeat(32) as DiskId
+
 /** Of `statelessEra`: the directory of an ordinary node. */
 export const notStateless = 0
 /** Of `statelessEra`: the directory is being emptied. */
@@ -52,6 +55,17 @@ export const identityTable = message({
      * start: later ones may know of the life that somebody has begun.
      */
     segmentIdBefore: tagged(4, 0, int64, unknownId),
+    /** The cluster refused the last start, so `tidelog rejoin` may make this a new disk. */
+    wasRefused: tagged(5, 0, bool, false),
+    /** The directory lacks writes that the node had confirmed to others. The node does not start on it as this disk. */
+    hasLostState: tagged(6, 0, bool, false),
+    /** After a rejoin, the disk id that the journal's files still carry. */
+    journalDiskId: tagged(7, 0, diskId, sameDisk),
+    /**
+     * After a rejoin, until the cluster has taken back what only this directory has; else -1. The directory has every record that this
+     * incarnation of the old disk, or an earlier one, acknowledged.
+     */
+    takesBack: tagged(8, 0, int64, -1),
     /** The era in which a stateless node got this directory. It is emptied when the object store has a later one. */
     statelessEra: tagged(14, 0, int64, notStateless),
   },
@@ -109,10 +123,20 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
     isGuest: false,
     wasStopped: false,
     isOlder: false,
+    wasRefused: false,
+    hasLostState: false,
+    journalDiskId: sameDisk,
+    takesBack: -1,
     statelessEra: notStateless,
     ...inLife,
   }
 }
+
+/** The cluster has not accepted the new disk yet. */
+export const isRejoining = ({ takesBack, confirmed }: NodeIdentity): boolean => takesBack >= 0 && confirmed === 0
+
+export const journalDiskOf = ({ diskId, journalDiskId }: NodeIdentity): DiskId =>
+  journalDiskId === sameDisk ? diskId : journalDiskId
 
 /** Changes an identity whose cluster goes on in the life that there is. */
 export const inLife = { newLife: goesOn, segmentIdBefore: unknownId }

@@ -9,6 +9,8 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   archivedBytes,
   archivedEnd,
+  isGivenUp,
+  isReplica,
   isStored,
   leaderEpochsOfLife,
   type Partition,
@@ -17,8 +19,8 @@ import {
   type Segment,
   unsealed,
 } from '../chain/segment.ts'
-import { type ChangeContext, type Changed, givenUp, isLost } from './chain-changes.ts'
-import { type CommandOf, repairs } from './commands.ts'
+import { type ChangeContext, type Changed, givenUp, isLost, whyNotSameBoot, withSegment } from './chain-changes.ts'
+import { type CommandOf, rejoins, repairs } from './commands.ts'
 import { beginLife } from './lives.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
@@ -64,7 +66,8 @@ function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>)
   metadata.changeAllPartitions((before, id) => {
     const context = { nodes: metadata.nodes, nowMs: command.nowMs, takeId: () => takeSegmentId(metadata) }
     const partition = { ...before, nextEpoch: before.nextEpoch + skippedEpochs }
-    return withRemnants(partition, remnants.get(partitionKey(id)) ?? [], context)
+    const own = remnants.get(partitionKey(id)) ?? []
+    return withRemnants(withRejoinedReplica(metadata, partition, own), own, context)
   })
 }
 
@@ -76,10 +79,10 @@ export function recoverPartition(
 ): Changed | Refused {
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
   const nodes = new Map([...metadata.nodes].filter(([nodeId]) => survivors.includes(nodeId)))
-  // As in a new life: clients may have seen offsets that are given out again.
-  const leaderEpoch = (partition.leaderEpoch + leaderEpochsOfLife) as LeaderEpoch
   const context = { nodes, nowMs, takeId: () => takeSegmentId(metadata) }
-  return changed(withRemnants({ ...partition, leaderEpoch }, remnants, context))
+  return changed(
+    withRemnants(withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants), remnants, context),
+  )
 }
 
 /** A node that was restored from a backup has less of a sealed segment than the record says. The outcome is 1 if records are given up. */
@@ -102,6 +105,60 @@ export function shortenReplica(
   const isLast = isLost(without, metadata)
   const parts = isLast ? whatIsLeft(without, remnant, () => takeSegmentId(metadata)) : [without]
   return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, ...parts) }, Number(isLast))
+}
+
+/** Offsets that the log has now keep their records: only a gap is filled, or an open segment ended that nothing can follow yet. */
+export function takeBack(
+  metadata: Metadata,
+  partition: Partition,
+  { segment: id, replica, end, bytes }: CommandOf<'takeBack'>,
+): Changed | Refused {
+  const at = partition.chain.findIndex(segment => segment.id === id)
+  const segment = partition.chain[at]
+  if (segment === undefined || isStored(segment) || end < segment.base) return refused('STALE', 'the segment is gone')
+  const refusal = whyNotSameBoot([replica], metadata)
+  if (refusal !== null) return refusal
+  if (segment.end === null) {
+    const exists = segment.replicas.some(({ nodeId, diskId }) => metadata.nodes.get(nodeId)?.diskId === diskId)
+    if (exists) return refused('STALE', 'the segment has a replica')
+    const remnant = { segment: id, end, bytes, nodes: [replica.nodeId] }
+    return changed(
+      endOpenSegment(withNewLeaderEpochs(partition), { ...segment, replicas: [replica] }, remnant, segment.createdAtMs),
+    )
+  }
+  const isGap = segment.state === 'sealed' && (isGivenUp(segment) || isLost(segment, metadata))
+  if (!isGap || end <= archivedEnd(segment)) return refused('STALE', 'the segment is not lost')
+  const named = { replicas: [replica], complete: [replica.nodeId] }
+  const part = { ...segment, ...named, sealReason: 'forced recovery' } as const
+  if (end >= segment.end) {
+    const whole = isGivenUp(segment) ? { ...part, bytes, sealReason: 'recovery' as const } : { ...segment, ...named }
+    return changed({ ...partition, chain: partition.chain.with(at, whole) })
+  }
+  // The rest stays lost until an operator gives it up.
+  const rest = {
+    ...segment,
+    id: takeSegmentId(metadata),
+    base: end,
+    archive: [],
+    bytes: Math.max(segment.bytes - bytes, 0),
+  }
+  return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, { ...part, end, bytes, checksum: 0 }, rest) })
+}
+
+/** As in a new life: clients may have seen offsets that are given out again. */
+const withNewLeaderEpochs = (partition: Partition): Partition => ({
+  ...partition,
+  leaderEpoch: (partition.leaderEpoch + leaderEpochsOfLife) as LeaderEpoch,
+})
+
+/** From level 13 on, the longest replica of an open segment may be on a disk that has rejoined. */
+function withRejoinedReplica(metadata: Metadata, partition: Partition, remnants: readonly Remnant[]): Partition {
+  const open = unsealed(partition)
+  const nodeId = remnants.find(({ segment }) => segment === open?.id)?.nodes[0]
+  const node = nodeId === undefined || metadata.featureLevel < rejoins ? undefined : metadata.nodes.get(nodeId)
+  if (open === null || nodeId === undefined || node === undefined) return partition
+  const replica = { nodeId, diskId: node.diskId, incarnation: node.incarnation }
+  return isReplica(open, replica) ? partition : withSegment(partition, { ...open, replicas: [replica] })
 }
 
 interface LossContext extends Pick<ChangeContext, 'nodes' | 'nowMs'> {

@@ -39,7 +39,7 @@ import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { Journals } from './journals.ts'
 import { beginLife, setStore } from './lives.ts'
-import { recoverCluster, recoverPartition, shortenReplica } from './losses.ts'
+import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { rollOneCopy } from './one-copy.ts'
@@ -412,6 +412,8 @@ export class Metadata {
         return this.#change(command, partition => rewriteSealed(this, partition, command))
       case 'shortenReplica':
         return this.#change(command, partition => shortenReplica(this, partition, command))
+      case 'takeBack':
+        return this.#change(command, partition => takeBack(this, partition, command))
       case 'forgetObjects':
         return this.#forgetObjects(command.keys)
       case 'trimJournal':

@@ -48,7 +48,8 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
 /** Null where the disk may have the id `wanted`, or a new one. */
 export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: NodeId): Refused | null {
   if (diskId === noDisk || wanted < anyNode) return refused('INVALID', 'a disk and a node have ids')
-  if (lostDisks.has(diskId)) return refused('INVALID', 'the cluster has given up this data directory; empty it')
+  if (lostDisks.has(diskId))
+    return refused('INVALID', 'the cluster has given up this data directory; give the node a new one')
   const node = nodes.get(wanted)
   return node?.isUp === true && node.diskId !== diskId ? refused('EXISTS', `node ${wanted} is up`) : null
 }

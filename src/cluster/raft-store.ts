@@ -11,6 +11,7 @@ import type { Disk } from '../io/disk.ts'
 import type { Journal, JournalEntry } from '../log/journal.ts'
 import type { JournalFile } from '../log/journal-files.ts'
 import { entryKinds } from '../log/journal-format.ts'
+import { withoutJournalAdvice } from '../log/journal-replay.ts'
 import type { FoundRaft } from '../log/log-store.ts'
 import { loadWhole, saveWhole } from '../log/whole-file.ts'
 import type { Effect, RaftOptions, Snapshot, Write } from '../raft/events.ts'
@@ -252,7 +253,7 @@ function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
     if (index > last + 1) {
       throw new TidelogError(
         'CORRUPT',
-        `metadata entries ${last + 1} to ${index - 1} are missing from the journal; restore the data directory from a backup`,
+        `metadata entries ${last + 1} to ${index - 1} are missing from the journal; ${withoutJournalAdvice}`,
       )
     }
     last = index

@@ -15,6 +15,7 @@ import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
 import { archives, type Command } from '../cluster/commands.ts'
 import {
+  journalDiskOf,
   loadIdentity,
   type NodeIdentity,
   newIdentity,
@@ -31,11 +32,11 @@ import { ClusterClock } from '../node/cluster-clock.ts'
 import { recoverCopies } from '../node/copies-on-disk.ts'
 import { Node } from '../node/node.ts'
 import { NodeDisk } from '../node/node-disk.ts'
+import { RefusedDisk } from '../node/refused-disk.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { StoredCopies } from '../node/stored-copies.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
-import { within } from './api/deadline.ts'
 import { proposeAtLevel } from './api/propose-at-level.ts'
 import { SecurityStore } from './api/security-store.ts'
 import type { Sweeping } from './api/services.ts'
@@ -59,8 +60,9 @@ import { skewTexts } from './health/clock-skew.ts'
 import { ClusterNews } from './health/cluster-health.ts'
 import { ShareNews } from './health/share-news.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
+import { noteRefusal } from './joining/rejoin.ts'
 import { NodeList } from './node-list.ts'
-import { OpenTopics, reportUnknown } from './open-topics.ts'
+import { OpenTopics, reportUnknown, whenTakenOver } from './open-topics.ts'
 import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
@@ -68,6 +70,7 @@ import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
 import { afterLostSeal, newLife, noteSegmentId } from './recovery/new-generation.ts'
 import { Recovery } from './recovery/recovery.ts'
 import { RestoredNode } from './recovery/restored-node.ts'
+import { takeBack } from './recovery/take-back.ts'
 import { Services } from './services.ts'
 import type { ClusterPart, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
 import { type EngineFigures, figuresOf } from './stats.ts'
@@ -75,7 +78,6 @@ import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
 
 const producerIdBlock = 1000
-const takeoverMsMax = 5000
 
 export class Engine implements Storage, AsyncDisposable {
   readonly nodeId: NodeId
@@ -228,7 +230,7 @@ export class Engine implements Storage, AsyncDisposable {
   ): Promise<Engine> {
     let engine: Engine | null = null
     const kept = { ...io, disk: new KeepingDisk(io.disk) }
-    const { clusterId, diskId } = cluster.identity
+    const [{ clusterId }, diskId] = [cluster.identity, journalDiskOf(cluster.identity)]
     const ids = { clusterId: Buffer.from(clusterId, 'hex'), diskId: Buffer.from(diskId, 'hex') }
     const store = await LogStore.open(kept, ids, settings.log, {
       report: event => {
@@ -263,7 +265,7 @@ export class Engine implements Storage, AsyncDisposable {
       await mustBeStandalone(io.disk, identity, engine.raft.membership)
       engine.begin([])
       await Promise.race([engine.whenRegistered.then(() => engine.#whenServing()), engine.#failure.promise])
-      await engine.#whenTakenOver()
+      await whenTakenOver(io.clock, engine.#topics)
       return engine
     } catch (error) {
       await engine.close().catch(() => {})
@@ -291,13 +293,6 @@ export class Engine implements Storage, AsyncDisposable {
     for (const one of partitions) {
       if (!one.isReady && !one.isStored && (this.node.isAlone || one.leader === this.nodeId)) await one.whenReady()
     }
-  }
-
-  /** Stored partitions have no leader until their journal is taken over. A store that is away holds up the other topics no longer than this. */
-  async #whenTakenOver(): Promise<void> {
-    const waiting = this.#topics.all().flatMap(topic => topic.partitions.filter(one => one.isStored && !one.isReady))
-    if (waiting.length > 0)
-      await within(this.#io.clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))
   }
 
   /** Rejects where the cluster refuses this boot for good. */
@@ -329,7 +324,7 @@ export class Engine implements Storage, AsyncDisposable {
     const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
     // Every backup may lack acknowledged records. If that disqualified their replicas, no relaxed segment could be recovered.
     const wasClean = identity.wasStopped || isRestored
-    const boot = { identity, wasClean, isRestored }
+    const boot = { identity, wasClean, isRestored, takesBack: identity.takesBack >= 0 }
     this.#disk = new NodeDisk({
       store: this.#store,
       copies: this.#copies,
@@ -352,6 +347,7 @@ export class Engine implements Storage, AsyncDisposable {
         trafficOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.traffic,
         hooks: {
           onRegistered: () => this.#onRegistered(),
+          onTakeBack: () => this.#takeBack(),
           onTopics: changed => this.#follow(changed),
           onUnknown: partitions => reportUnknown(partitions, this.#copies, this.#hooks.onEvent),
           onUsersGone: () => this.#hooks.onUsersGone?.(),
@@ -604,7 +600,16 @@ export class Engine implements Storage, AsyncDisposable {
     this.#tellListeners()
   }
 
+  #takeBack(): void {
+    const [{ clock, disk }, { node }, { warn }] = [this.#io, this, this.#lossParts]
+    takeBack({ clock, disk, node, warn, copies: this.#copies, wholeThrough: this.identity.takesBack }).then(
+      () => node.tookBack(),
+      error => this.#registered.reject(error),
+    )
+  }
+
   #onRegistered(): void {
+    this.#disk?.noteAccepted()
     this.#follow(null)
     const identity = !this.node.isAlone
       ? this.identity
@@ -657,7 +662,12 @@ export class Engine implements Storage, AsyncDisposable {
 
   // ── time, and the end
 
+  noteRefusal(refusal: RefusedDisk): Promise<Error> {
+    return noteRefusal(this.#disk, this.identity, refusal)
+  }
+
   #halt(sentence: string, cause: unknown): void {
+    if (cause instanceof RefusedDisk) return void this.noteRefusal(cause).then(error => this.#halt(sentence, error))
     const wasThere = this.node.isRegistered
     const code = wasThere || this.node.others.length === 0 ? 'REFUSED' : 'CONFIG'
     const error = cause instanceof Error ? cause : new TidelogError(code, sentence)

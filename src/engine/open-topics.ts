@@ -7,8 +7,10 @@ import { type DynamicConfigs, noDynamicConfigs } from '../config/configs.ts'
 import { topicDefaultsIn } from '../config/dynamic-configs.ts'
 import { isInternalTopic } from '../config/topic-names.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
+import type { Clock } from '../io/clock.ts'
 import type { Node } from '../node/node.ts'
 import type { CopySettings, StoredCopies } from '../node/stored-copies.ts'
+import { within } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
 import { Partition } from './partition/partition.ts'
@@ -181,4 +183,12 @@ export function reportUnknown(
     }
   }
   for (const [topicId, amount] of topics) onEvent?.({ event: 'topic unknown', topicId, ...amount })
+}
+
+const takeoverMsMax = 5000
+
+/** Stored partitions have no leader until their journal is taken over. A store that is away holds up the other topics no longer than this. */
+export async function whenTakenOver(clock: Clock, topics: OpenTopics): Promise<void> {
+  const waiting = topics.all().flatMap(topic => topic.partitions.filter(one => one.isStored && !one.isReady))
+  if (waiting.length > 0) await within(clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))
 }

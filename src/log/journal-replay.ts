@@ -30,6 +30,10 @@ import { ReadWindow } from './read-window.ts'
 import { RenewableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
 
+/** A backup cannot be restored beside running nodes, and an empty directory would lose what only this one has. */
+export const withoutJournalAdvice =
+  'restore a standalone broker from a backup; without one, and in a cluster, move the files in journal/ elsewhere and start with --accept-data-loss'
+
 /** Opens all journal files and puts them in order. `fromSeq`: the oldest life that is still needed. */
 export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: number): Promise<FoundFiles> {
   const slots = (await disk.list(journalFolder)).filter(name => name.endsWith('.journal'))
@@ -94,7 +98,7 @@ async function refuseDamaged(
     if (header.fileSeq < fromSeq || bytes >= header.fileBytes) return
     throw new TidelogError(
       'CORRUPT',
-      `the journal file ${name} is truncated (${bytes} of ${header.fileBytes} bytes); restore the data directory from a backup`,
+      `the journal file ${name} is truncated (${bytes} of ${header.fileBytes} bytes); ${withoutJournalAdvice}`,
     )
   }
   const sector = Buffer.alloc(groupHeaderBytes)
@@ -103,7 +107,7 @@ async function refuseDamaged(
   if (fileSeq === null || fileSeq < fromSeq) return
   throw new TidelogError(
     'CORRUPT',
-    `the header of the journal file ${name} is corrupt, and it has records that are needed; restore the data directory from a backup`,
+    `the header of the journal file ${name} is corrupt, and it has records that are needed; ${withoutJournalAdvice}`,
   )
 }
 

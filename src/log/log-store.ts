@@ -245,6 +245,14 @@ export class LogStore {
     return this.#isJournalGone || this.damage > 0
   }
 
+  /**
+   * A cluster node has lost its whole journal. It goes on as a new disk or as a backup, so its open replicas promise nothing and may be
+   * shorter. With a hole at the end they would count as corrupt, and none of their records could be recovered.
+   */
+  get endsWithFiles(): boolean {
+    return this.#isJournalGone && this.statesCopies
+  }
+
   get journal(): Journal {
     if (this.#journal === null) throw new TidelogError('CLOSED', 'the journal is not open')
     return this.#journal

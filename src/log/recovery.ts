@@ -348,7 +348,7 @@ class Recovery {
         if (this.#store.cache.pressure > loadPressureMax) await this.#makeRoom(log)
       }
       for (const { end } of lost) this.#lack(copy, end)
-      this.#lack(copy, found.knownEnd)
+      if (!this.#store.endsWithFiles) this.#lack(copy, found.knownEnd)
       this.#lack(copy, copy.end)
     }
     this.#partProducers(log)

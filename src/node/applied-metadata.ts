@@ -1,9 +1,10 @@
 /** This node's copy of the metadata: Raft's committed entries or a snapshot go in, and the node's hooks are told what changed. */
-import type { LogIndex, TopicId } from '../base/ids.ts'
+import type { DiskId, LogIndex, TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import { decodeCommand } from '../cluster/commands.ts'
 import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
+import { noDisk } from '../cluster/peer-records.ts'
 import { decodeMetadata } from '../cluster/snapshot.ts'
 import { entryTypes, type RaftEntry } from '../raft/storage.ts'
 import type { NodePorts } from './ports.ts'
@@ -20,6 +21,7 @@ export class AppliedMetadata {
   /** Deleted users that the hooks have been told of. */
   #departures = 0
   #groupConfigChanges = 0
+  readonly #replaced = new Set<DiskId>()
 
   constructor(ports: NodePorts, snapshot: Saved | null) {
     this.#ports = ports
@@ -32,15 +34,31 @@ export class AppliedMetadata {
     return this.#state
   }
 
+  /**
+   * Disks that never take part again. The metadata does not keep those that were replaced, and refuses them when they register. A process
+   * that was frozen on one does not register again, so the nodes that saw the replacement remember it.
+   */
+  get refusedDisks(): ReadonlySet<DiskId> {
+    const { lostDisks, isStateless } = this.#state
+    return this.#replaced.size === 0 || isStateless ? lostDisks : new Set([...lostDisks, ...this.#replaced])
+  }
+
   /** Null for an entry that is not a command. */
   apply(entry: RaftEntry): { readonly requestId: TopicId; readonly outcome: Outcome } | null {
     this.#ports.observer?.onEntry(entry)
     if (entry.type !== entryTypes.command) return null
     const decoded = decodeCommand(entry.data)
+    const command = 'command' in decoded ? decoded.command : null
+    const boot = command?.do === 'registerNode' || command?.do === 'registerWithRole' ? command : null
+    const before = boot === null ? noDisk : (this.#state.nodes.get(boot.nodeId)?.diskId ?? noDisk)
     const outcome =
       'command' in decoded
         ? this.#state.apply(decoded.command, decoded.requestId, decoded.seen)
         : this.#state.applyEncoded(entry.data)
+    if (boot !== null && outcome.ok && before !== noDisk) {
+      this.#replaced.add(before)
+      this.#replaced.delete(boot.diskId)
+    }
     return { requestId: decoded.requestId, outcome }
   }
 
@@ -49,6 +67,8 @@ export class AppliedMetadata {
     const before = this.#state
     this.#state = decodeMetadata(snapshot.data)
     this.#snapshotIndex = snapshot.index
+    // It may be of another history.
+    for (const { diskId } of this.#state.nodes.values()) this.#replaced.delete(diskId)
     this.#ports.observer?.onRestore()
     return [...before.allPartitions()].filter(partition => this.#state.partition(partition) === null)
   }

@@ -24,6 +24,7 @@ const transferPauseMs = 2000
 const quietControlMs = 10_000
 /** A look at a drain goes through all segments. */
 const drainLookMs = 1000
+const stuckMsMax = 5000
 
 export interface ControlPorts {
   readonly isLeaving: (nodeId: NodeId) => boolean
@@ -45,6 +46,8 @@ export class ControlLoop {
   #changeMs = Number.NEGATIVE_INFINITY
   #transferredMs = Number.NEGATIVE_INFINITY
   #transfers = 0
+  /** When this leader last applied an entry, or had none to apply. */
+  #progress = { applied: -1, atMs: 0 }
   /** Since when this leader has had no contact with a member. */
   readonly #downSinceMs = new Map<NodeId, number>()
   readonly #drains = new Map<NodeId, { readonly atMs: number; readonly isDrained: boolean }>()
@@ -68,12 +71,24 @@ export class ControlLoop {
     this.#lookedMs = Number.NEGATIVE_INFINITY
     this.#changeMs = Number.NEGATIVE_INFINITY
     this.#downSinceMs.clear()
+    this.#progress = { applied: -1, atMs: 0 }
   }
 
   tick(nowMs: number): void {
     if (!this.#node.isLeader) return
     if (nowMs - this.#lookedMs >= this.#pauseMs(nowMs)) this.#look(nowMs)
     if (nowMs >= this.#changeMs) this.repairMembership()
+    this.#leaveIfStuck(nowMs)
+  }
+
+  /** The followers commit without the leader's disk, but it applies only what that has synced. Until then it decides nothing. */
+  #leaveIfStuck(nowMs: number): void {
+    const { applied, commit, membership } = this.#raft
+    if (applied >= commit || applied !== this.#progress.applied) this.#progress = { applied, atMs: nowMs }
+    if (nowMs - this.#progress.atMs < stuckMsMax) return
+    const others = membership.filter(({ nodeId, role }) => role === 'voter' && nodeId !== this.#node.peer.nodeId)
+    const successors = others.map(({ nodeId }) => nodeId).filter(nodeId => this.#isInContact(nodeId))
+    this.#transfer(successors, nowMs)
   }
 
   takeLoad(nodeId: NodeId, load: LoadReport): BalanceStatus {

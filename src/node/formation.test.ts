@@ -42,6 +42,16 @@ describe('a node with an empty data directory', () => {
     )
   })
 
+  it('joins a cluster that has called it, unless a node of --peers has another', () => {
+    const formation = new Formation(1 as NodeId, ids(1, 2, 3))
+    formation.called(4 as NodeId, clusterOf('a'))
+    formation.beginRound()
+    for (const nodeId of ids(2, 3)) formation.heard(nodeId, empty)
+    assert.deepEqual(formation.outcome(), { do: 'join', clusterId: clusterOf('a') })
+    formation.heard(2 as NodeId, { ...empty, clusterId: clusterOf('b') })
+    assert.deepEqual(formation.outcome(), { do: 'join', clusterId: clusterOf('b') })
+  })
+
   it('founds a cluster when it is the first of all, and joins one that is there', () => {
     assert.deepEqual(asked(1, { 2: empty, 3: empty }), { do: 'found' })
     const member = { ...empty, clusterId: clusterOf('a') }

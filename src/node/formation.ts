@@ -2,7 +2,7 @@
  * How a node with an empty data directory comes to a cluster. It must know before it writes anything, as everything that it writes
  * says which cluster it belongs to. So it asks all the nodes that it was told of, again and again, and
  *
- *   - joins the cluster of those who have one;
+ *   - joins the cluster of those who have one, or of a node that calls it: the nodes of `--peers` may all be empty or gone;
  *   - founds one, if it has the lowest id of all, every other one has answered, and all are empty;
  *   - waits otherwise, and says for what.
  *
@@ -34,6 +34,8 @@ export class Formation {
   readonly #nodeId: NodeId
   readonly #members: readonly NodeId[]
   readonly #answers = new Map<NodeId, FormationAnswer>()
+  /** A call counts in all later rounds. */
+  readonly #calls = new Map<TopicId, NodeId>()
   #hasToldFounder = false
 
   /** `members`: all nodes, this one among them, in order. */
@@ -51,6 +53,11 @@ export class Formation {
   /** An answer to a question of this round. */
   heard(from: NodeId, answer: FormationAnswer): void {
     this.#answers.set(from, answer)
+  }
+
+  /** A node of a cluster has called this one by its id, and has proved the secret. */
+  called(from: NodeId, clusterId: TopicId): void {
+    this.#calls.set(clusterId, from)
   }
 
   /** This node has answered an empty one that it is empty, too. */
@@ -87,7 +94,8 @@ export class Formation {
     for (const [nodeId, { clusterId }] of this.#answers) {
       if (clusterId !== null && !clusters.has(clusterId)) clusters.set(clusterId, nodeId)
     }
-    return [...clusters]
+    // What `--peers` names goes first: an address may have been another cluster's before.
+    return [...(clusters.size > 0 ? clusters : this.#calls)]
   }
 }
 

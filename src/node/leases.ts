@@ -82,6 +82,11 @@ export class Leases {
     }
   }
 
+  /** Grants of the leader before may wait for entries that no node has any more. */
+  leaderChanged(): void {
+    this.#holder.behindSinceMs = null
+  }
+
   tick(nowMs: number): void {
     this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) })
     if (this.#node.isLeader) this.#grant({ type: 'tick', nowMs })

@@ -9,6 +9,7 @@ import { sleep } from '../io/clock.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from './node.ts'
 import type { BootIdentity, NodeStore, RaftSave } from './ports.ts'
+import type { RefusedDisk } from './refused-disk.ts'
 import type { StoredCopies } from './stored-copies.ts'
 
 export interface NodeDiskParts {
@@ -53,6 +54,18 @@ export class NodeDisk implements NodeStore {
   /** The cluster has begun the new life that this directory was to begin. */
   noteBegun(): void {
     this.#note(inLife)
+  }
+
+  /** Resolves when it is durable. */
+  async noteRefusal({ hasLostState }: RefusedDisk): Promise<void> {
+    this.#note({ wasRefused: true, ...(hasLostState && { hasLostState }) })
+    await this.#identity
+  }
+
+  /** The cluster has accepted this disk, and taken back what it wanted of it. */
+  noteAccepted(): void {
+    const { wasRefused, takesBack } = this.#parts.identity
+    if (wasRefused || takesBack >= 0) this.#note({ wasRefused: false, takesBack: -1 })
   }
 
   #note(change: Partial<NodeIdentity>): void {
@@ -131,6 +144,10 @@ export class NodeDisk implements NodeStore {
 
   get isFull(): boolean {
     return this.#parts.store.room.isFull
+  }
+
+  get durableGroup(): number {
+    return this.#parts.store.journal.durableThrough
   }
 
   get isPaced(): boolean {

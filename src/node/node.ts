@@ -39,11 +39,13 @@ import { PeerStates } from './peer-states.ts'
 import type { BootIdentity, NodePorts, NodeSettings, NodeStart } from './ports.ts'
 import { Proposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
+import { lostStateText, RefusedDisk } from './refused-disk.ts'
 import { Registration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
 import { livesInStore, StoredMetadata } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
+import { Witnesses } from './witnesses.ts'
 
 /** A lease lapses while a new controller is elected, and on a cluster that is short of CPU time. */
 const electionMsMax = 2000
@@ -65,6 +67,7 @@ export class Node implements NodeView {
   readonly #control: ControlLoop
   readonly #reads: CatchUp
   readonly #peers = new PeerStates()
+  readonly #witnesses: Witnesses
   readonly #ticker: Ticker
   #isLeaving = false
   #stopping: Promise<void> | null = null
@@ -87,6 +90,7 @@ export class Node implements NodeView {
       isPaced: () => ports.store.isPaced === true,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
+    this.#witnesses = new Witnesses(this)
     const { electionTicks } = settings.raft
     this.#raft = new RaftDriver({
       self: { nodeId: identity.nodeId, diskId: identity.diskId },
@@ -106,6 +110,7 @@ export class Node implements NodeView {
           this.#onRole()
         },
         onMembership: () => this.ports.hooks.onMembership?.(),
+        onLostEntries: () => this.#haltWithLostState(),
         onDiverged: index => this.#halt(`its metadata is not the leader’s at index ${index}`),
       },
       save: save => store.saveRaft(save),
@@ -137,7 +142,8 @@ export class Node implements NodeView {
     this.#registration = new Registration(this, this.#proposals, start, {
       onRegistered: () => this.#onRegistered(),
       onRenamed: () => hooks.onRenamed?.(this.peer),
-      onRefused: sentence => this.#halt(sentence),
+      onRefused: (sentence, cause) => this.#halt(sentence, cause),
+      onTakeBack: () => hooks.onTakeBack?.(),
     })
     // By itself a node has nobody else's word for it: what its disk has lost may have been the topic.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
@@ -166,6 +172,10 @@ export class Node implements NodeView {
 
   get metadata(): Metadata {
     return this.#applied.state
+  }
+
+  get refusedDisks(): ReadonlySet<Peer['diskId']> {
+    return this.#applied.refusedDisks
   }
 
   get applied(): LogIndex {
@@ -309,6 +319,7 @@ export class Node implements NodeView {
   /** A connection stands, and this is who is there. Before the node behind it is registered, too. */
   gainPeer(peer: Peer, version: number = peerVersions[1]): void {
     this.#enter(() => {
+      this.#witnesses.gainPeer(peer)
       this.ports.clusterClock?.gainPeer(peer.nodeId, version)
       this.#peers.gain(peer)
       this.#greet()
@@ -449,6 +460,10 @@ export class Node implements NodeView {
     this.#enter(() => this.#raft.feed({ type: 'takeOver', command, membership }))
   }
 
+  tookBack(): void {
+    this.#enter(() => this.#registration.tookBack())
+  }
+
   lifeBegun(): void {
     this.awaitsNewLife = false
   }
@@ -484,9 +499,14 @@ export class Node implements NodeView {
     this.ports.hooks.onHalt(error instanceof Error ? error.message : String(error), error)
   }
 
-  #halt(sentence: string): void {
+  #halt(sentence: string, cause?: RefusedDisk): void {
     this.end()
-    this.ports.hooks.onHalt(sentence)
+    this.ports.hooks.onHalt(sentence, cause)
+  }
+
+  #haltWithLostState(): void {
+    const sentence = lostStateText(this.peer.nodeId)
+    this.#halt(sentence, new RefusedDisk(sentence, true))
   }
 
   #receive(from: Peer, message: PeerMessage): void {
@@ -525,6 +545,10 @@ export class Node implements NodeView {
       case 'leaving':
         this.#peers.leaves(from.nodeId, message.incarnation)
         break
+      case 'synced':
+        // A backup lacks later writes, and the cluster begins a new generation for it.
+        if (!this.#witnesses.take(from, message) && this.#start.isRestored !== true) this.#haltWithLostState()
+        break
       case 'askStored':
       case 'stored':
         this.stored.receive(from.nodeId, message)
@@ -550,6 +574,7 @@ export class Node implements NodeView {
     this.#leases.tick(nowMs)
     if (!this.awaitsNewLife) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)
+    if (this.isRegistered) this.#witnesses.tick(nowMs, this.#raft.membership)
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
     this.#proposals.tick(nowMs)
     this.#reads.tick(nowMs)
@@ -612,6 +637,7 @@ export class Node implements NodeView {
     if (leader !== this.#knownLeader) {
       this.#knownLeader = leader
       if (leader !== null) this.#proposals.askAgain()
+      this.#leases.leaderChanged()
       this.stored.leaderChanged()
       this.ports.hooks.onLeader?.(leader)
     }

@@ -9,9 +9,9 @@ import { payloadOf } from '../chain/payload.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/controller.ts'
 import type { Refusal } from '../cluster/outcome.ts'
-import { nodeId, placement, replica, sealReason, segmentId } from '../cluster/record-tables.ts'
+import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/record-tables.ts'
 import { raftCodec } from '../raft/message-codec.ts'
-import { betweenNodes, type Kinds, kind, sinceVersion1, UnionCodec } from '../wire/kinds.ts'
+import { betweenNodes, type Kinds, kind, sinceVersion1, sinceVersion2, UnionCodec } from '../wire/kinds.ts'
 import {
   array,
   type Body,
@@ -135,6 +135,7 @@ const kinds: Kinds<OwnMessage> = {
     111,
     message({ ...sinceVersion1, name: 'Stored', body: { era: int64, applied: int64, nextProducerId: int64 } }),
   ),
+  synced: kind(74, message({ ...sinceVersion2, name: 'Synced', body: { diskId, incarnation: int64, group: int64 } })),
   askTime: kind(72, message({ ...sinceVersion1, name: 'AskTime', body: { sentAtMs: float64 } })),
   time: kind(
     73,

@@ -204,6 +204,7 @@ const ownMessages: Fields<OwnMessage> = {
   askCommit: fc.record({ token: count }),
   commit: fc.record({ token: count, index: fc.option(index) }),
   leaving: fc.record({ incarnation: count }),
+  synced: fc.record({ diskId, incarnation: count, group: count }),
   askStored: fc.record({ applied: count }),
   stored: fc.record({ era: count, applied: count, nextProducerId: count }),
   askTime: fc.record({ sentAtMs: count }),

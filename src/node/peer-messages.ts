@@ -1,5 +1,5 @@
 /** What nodes send each other: the cores' messages, and what their drivers add. All of it is lost without harm. */
-import type { LogIndex, NodeId, TopicId } from '../base/ids.ts'
+import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/controller.ts'
@@ -68,6 +68,8 @@ export type PeerMessage =
   | { readonly type: 'askStored'; readonly applied: number }
   /** The object store has that state of the metadata. */
   | { readonly type: 'stored'; readonly era: number; readonly applied: number; readonly nextProducerId: number }
+  /** The journal of this disk was durable up to this group: the sender's own disk, or the receiver's as the sender last heard of it. */
+  | { readonly type: 'synced'; readonly diskId: DiskId; readonly incarnation: number; readonly group: number }
   /** `sentAtMs`: by the sender's monotonic clock; it comes back in the response. */
   | { readonly type: 'askTime'; readonly sentAtMs: number }
   /** `wallMs`: the sender's own clock. `clusterMs`: the cluster's time as the sender knows it, or -1. */

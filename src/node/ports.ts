@@ -64,6 +64,8 @@ export interface NodeStore extends SegmentStore {
   saveIdentity(identity: BootIdentity): void
   /** It waits for room on its disk: others send it nothing new while they can do without. */
   readonly isFull: boolean
+  /** The last group of its journal that is synced. It never goes back, over restarts too. Left out where there is no such number. */
+  readonly durableGroup?: number
   /** Its journal commits at intervals now. Left out for no. */
   readonly isPaced?: boolean
   /** Of its disk, some seconds ago. Null or left out where that is not known. */
@@ -81,6 +83,8 @@ export interface NodeStore extends SegmentStore {
 export interface NodeHooks {
   /** The cluster knows this boot: `chain` is there, and the node takes part. */
   readonly onRegistered?: () => void
+  /** Only with `takesBack`: the metadata is current. The chain begins when `Node.tookBack` is called. */
+  readonly onTakeBack?: () => void
   /** The metadata has changed: these topics were made, altered or deleted, or partitions of them were. Null: anything may have. */
   readonly onTopics?: (changed: ReadonlySet<TopicId> | null) => void
   /** Entries of the metadata's log were applied. */
@@ -157,4 +161,6 @@ export interface NodeStart {
   readonly wasClean: boolean
   /** The disk is a backup of one of several nodes, and has not seen the cluster begin a new life yet. */
   readonly isRestored?: boolean
+  /** The disk has rejoined, and has replicas that the cluster may lack. */
+  readonly takesBack?: boolean
 }

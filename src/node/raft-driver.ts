@@ -38,6 +38,8 @@ export interface RaftMachine {
   readonly onMembership: () => void
   /** The applied state is not the leader's. */
   readonly onDiverged: (index: LogIndex) => void
+  /** The log lacks entries that this member has acknowledged. */
+  readonly onLostEntries: () => void
 }
 
 export interface RaftDriverOptions extends Pick<RaftOptions, 'self' | 'settings' | 'restored' | 'initialMembership'> {
@@ -103,6 +105,10 @@ export class RaftDriver {
     return this.#applied
   }
 
+  get commit(): LogIndex {
+    return this.#raft.commit
+  }
+
   /** The end of this member's log. */
   get last(): LogIndex {
     return lastIndex(this.#raft.log)
@@ -139,6 +145,12 @@ export class RaftDriver {
   }
 
   receive(message: Message): void {
+    // A heartbeat commits no more than the follower has acknowledged, and the leader never sends those entries again.
+    const isAhead = message.type === 'heartbeat' && message.term >= this.#raft.term && message.commit > this.last
+    if (isAhead && isSound(message) && this.#isSelf(message.to)) {
+      this.#options.machine.onLostEntries()
+      return
+    }
     if (contradictsCommitted(this.#raft, message) && isSound(message) && this.#isSelf(message.to)) {
       this.#applied = 0 as LogIndex
       this.feed({ type: 'forget', data: this.#options.machine.encodeEmpty() })

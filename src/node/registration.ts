@@ -14,6 +14,7 @@ import { type Command, elastic, newestFeatureLevel } from '../cluster/commands.t
 import type { Outcome } from '../cluster/outcome.ts'
 import type { BootIdentity, NodeStart } from './ports.ts'
 import type { Proposals } from './proposals.ts'
+import { RefusedDisk } from './refused-disk.ts'
 import type { RequestFailure } from './requests.ts'
 import type { NodeView } from './view.ts'
 
@@ -21,7 +22,8 @@ export interface RegistrationHooks {
   readonly onRegistered: () => void
   /** The node goes on as another boot than it has said. */
   readonly onRenamed: () => void
-  readonly onRefused: (sentence: string) => void
+  readonly onRefused: (sentence: string, cause?: RefusedDisk) => void
+  readonly onTakeBack: () => void
 }
 
 /**
@@ -35,7 +37,7 @@ const askMs = 100
 export class Registration {
   readonly #node: NodeView
   readonly #proposals: Proposals
-  readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'role' | 'wasClean' | 'isRestored'>
+  readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'role' | 'wasClean' | 'isRestored' | 'takesBack'>
   readonly #hooks: RegistrationHooks
   /** What the disk knew before this attempt. */
   #before: BootIdentity
@@ -46,7 +48,8 @@ export class Registration {
   #refusedSinceMs: number | null = null
   /** The highest number that this node's id is known to have had, and one more. */
   #free = 0
-  #refusal: string | null = null
+  #refusal: string | RefusedDisk | null = null
+  #takeBack: 'due' | 'under way' | 'over'
   #needsLevel: boolean
 
   constructor(node: NodeView, proposals: Proposals, start: NodeStart, hooks: RegistrationHooks) {
@@ -58,6 +61,7 @@ export class Registration {
     this.#before = start.isRestored === true ? { ...start.identity, confirmed: 0 } : start.identity
     this.#incarnation = Math.max(start.identity.confirmed, start.identity.attempted) + 1
     this.#request = proposals.newId()
+    this.#takeBack = start.takesBack === true ? 'due' : 'over'
     this.#needsLevel = (start.role ?? 'both') !== 'both'
   }
 
@@ -80,7 +84,8 @@ export class Registration {
 
   /** Each save in its order. */
   saved(identity: BootIdentity): void {
-    if (this.#refusal !== null) this.#hooks.onRefused(this.#refusal)
+    if (typeof this.#refusal === 'string') this.#hooks.onRefused(this.#refusal)
+    else if (this.#refusal !== null) this.#hooks.onRefused(this.#refusal.message, this.#refusal)
     else if (!this.isRegistered && identity.attempted === this.#incarnation) this.#ask()
   }
 
@@ -101,7 +106,17 @@ export class Registration {
     const known = this.#node.metadata.nodes.get(this.#before.nodeId)
     // A newer backup of another node may know a boot with this number.
     const isOwn = this.#start.isRestored !== true || known?.registeredBy === this.#request
-    return known?.incarnation === this.#incarnation && isOwn
+    return known?.incarnation === this.#incarnation && known.diskId === this.#before.diskId && isOwn
+  }
+
+  /** The disk's metadata may be of a history that the cluster has abandoned: the chain must not begin with it. */
+  get #needsCurrentMetadata(): boolean {
+    return this.#start.isRestored === true || this.#takeBack === 'due'
+  }
+
+  tookBack(): void {
+    this.#takeBack = 'over'
+    this.#registered()
   }
 
   #save(): void {
@@ -174,8 +189,7 @@ export class Registration {
     if (this.isRegistered || incarnation !== this.#incarnation || result === 'CLOSED') return
     const nowMs = this.#node.ports.clock.monotonicMs()
     if (typeof result !== 'string' && result.ok) {
-      // The metadata of a backup may be of a history that the cluster has abandoned: the chain must not begin with it.
-      if (this.#start.isRestored === true && !this.#isRecorded) this.#askAgainMs = nowMs + askMs
+      if (this.#needsCurrentMetadata && !this.#isRecorded) this.#askAgainMs = nowMs + askMs
       else this.#registered()
       return
     }
@@ -187,27 +201,25 @@ export class Registration {
       this.#request = this.#proposals.newId()
       this.#refusedSinceMs ??= nowMs
       const isFinal = this.#before.confirmed > 0 || result.error === 'FEATURE'
-      if (isFinal || nowMs - this.#refusedSinceMs > refusedMsMax) this.#giveUp(this.#adviceOn(result))
+      if (isFinal || nowMs - this.#refusedSinceMs > refusedMsMax) this.#giveUp(this.#refusalOf(result))
     }
   }
 
-  #adviceOn({ error, message }: Extract<Outcome, { readonly ok: false }>): string {
-    const canBeFilled = error === 'STALE' && this.#before.confirmed > 0 && this.#node.others.length > 0
-    return canBeFilled
-      ? `${message}; empty the directory, and the node replicates its data from the other nodes`
-      : message
+  #refusalOf({ error, message }: Extract<Outcome, { readonly ok: false }>): string | RefusedDisk {
+    const canRejoin = error === 'STALE' && this.#before.confirmed > 0 && this.#node.others.length > 0
+    return canRejoin ? new RefusedDisk(message) : message
   }
 
   /** The metadata has changed: somebody else may have started with this node's identity, or in its place. */
   lookAround(): void {
-    if (!this.isRegistered && this.#start.isRestored === true && this.#isRecorded) this.#registered()
+    if (!this.isRegistered && this.#needsCurrentMetadata && this.#isRecorded) this.#registered()
     if (!this.isRegistered) return
     const { nodeId, diskId, incarnation } = this.peer
     // As an error of the configuration, so that supervisors do not start the node again.
     if (this.#node.metadata.lostDisks.has(diskId)) {
       throw new TidelogError(
         'CONFIG',
-        `node ${nodeId} was removed from the cluster and stops; its data directory can be deleted`,
+        `node ${nodeId} was removed from the cluster and stops; its data directory can be deleted once \`tidelog cluster health\` says healthy`,
       )
     }
     const known = this.#node.metadata.nodes.get(nodeId)
@@ -219,12 +231,17 @@ export class Registration {
   }
 
   /** A refused boot never was one: counted, it would bring an old copy nearer to what is recorded with every start. */
-  #giveUp(sentence: string): void {
-    this.#refusal = sentence
+  #giveUp(refusal: string | RefusedDisk): void {
+    this.#refusal = refusal
     this.#node.ports.store.saveIdentity(this.#before)
   }
 
   #registered(): void {
+    if (this.#takeBack === 'due') {
+      this.#takeBack = 'under way'
+      this.#hooks.onTakeBack()
+    }
+    if (this.#takeBack !== 'over') return
     this.isRegistered = true
     this.#before = { ...this.#before, confirmed: this.#incarnation, attempted: this.#incarnation }
     this.#node.ports.store.saveIdentity(this.#before)

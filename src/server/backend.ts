@@ -16,6 +16,7 @@ import { metadataAtStart } from '../engine/recovery/metadata-at-start.ts'
 import type { EngineIo } from '../engine/settings.ts'
 import type { ArchiveEvent } from '../engine/tiering/parts.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
+import { RefusedDisk } from '../node/refused-disk.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { version } from '../platform/version.ts'
@@ -90,7 +91,7 @@ export class Backend implements AsyncDisposable {
    */
   async begin(addresses: readonly NodeAddress[]): Promise<void> {
     if (this.#peers === null) return
-    const refuseLostDisks = () => this.#peers?.refuseDisks?.(this.engine.node.metadata.lostDisks)
+    const refuseLostDisks = () => this.#peers?.refuseDisks?.(this.engine.node.refusedDisks)
     refuseLostDisks()
     this.engine.onApplied = () => {
       refuseLostDisks()
@@ -98,7 +99,9 @@ export class Backend implements AsyncDisposable {
     }
     this.#meet()
     this.engine.begin(addresses)
-    const { whenRefused } = this.#peers
+    const whenRefused = this.#peers.whenRefused.catch(async error => {
+      throw error instanceof RefusedDisk ? await this.engine.noteRefusal(error) : error
+    })
     await Promise.race([this.engine.whenRegistered, whenRefused])
     whenRefused.catch(this.#onFatal)
     // A node with a new disk may still be reading the metadata, and does not know the number of topics.

@@ -6,7 +6,15 @@
 
 import type { NodeId } from '../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../cluster/commands.ts'
-import { loadIdentity, type NodeIdentity, newIdentity, notStateless, saveIdentity } from '../cluster/identity.ts'
+import {
+  goesOn,
+  isRejoining,
+  loadIdentity,
+  type NodeIdentity,
+  newIdentity,
+  notStateless,
+  saveIdentity,
+} from '../cluster/identity.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
 import { KnownNodes, loadKnownNodes } from '../engine/joining/known-nodes.ts'
@@ -16,9 +24,10 @@ import type { Disk } from '../io/disk.ts'
 import type { Neighbors, StatelessFacts } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
 import type { NodeSettings } from '../node/ports.ts'
-import type { Address } from '../platform/sockets/address.ts'
+import { type Address, isLoopback } from '../platform/sockets/address.ts'
 import { type Admitted, anyNode, type PeerAddress } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'
+import { settleLostState } from './lost-state.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { PeerNeighbors } from './peers/neighbors.ts'
@@ -40,6 +49,8 @@ export interface ClusterOptions {
   readonly onWait: (until: string | null) => void
   /** The process is to end: nobody waits for others then. */
   readonly signal: AbortSignal
+  /** A directory that has lost state may go on (`lost-state.ts`). */
+  readonly acceptDataLoss?: boolean
   /** With `--stateless`: decides what becomes of the data directory. */
   readonly stateless?: Pick<StatelessNode, 'enter'> | undefined
   /** Rejects where a new node must not become a member after all. Until it registers, the cluster has only reserved its id. */
@@ -78,7 +89,10 @@ export async function enterCluster(options: ClusterOptions): Promise<(ClusterPla
   try {
     identity ??= await firstIdentity(peers, options)
     if (identity !== null) peers.introduce(introductionOf(identity))
-    if (identity !== null && (await findOthers(peers, identity, others, options))) {
+    if (identity !== null && !(await findOthers(peers, identity, others, options))) identity = null
+    if (identity?.hasLostState === true) identity = await settleLostState(peers, identity, options)
+    if (identity !== null) {
+      peers.introduce(introductionOf(identity))
       const neighbors = stateless !== undefined && { neighbors: new PeerNeighbors(peers, settings, clock) }
       return {
         identity,
@@ -201,20 +215,26 @@ function attachTo(peers: Peers, { settings, disk, log }: ClusterOptions): NonNul
   }
 }
 
-const introductionOf = ({ clusterId, diskId, attempted, statelessEra }: NodeIdentity): PeerIdentity => ({
-  clusterId,
-  diskId,
-  incarnation: attempted,
-  ...statelessFactsOf(statelessEra, 'leaderless'),
+const introductionOf = (identity: NodeIdentity): PeerIdentity => ({
+  clusterId: identity.clusterId,
+  diskId: identity.diskId,
+  incarnation: identity.attempted,
+  hasLostState: identity.hasLostState || identity.newLife !== goesOn || isRejoining(identity),
+  ...statelessFactsOf(identity.statelessEra, 'leaderless'),
 })
 
 const statelessFactsOf = (era: number, phase: StatelessFacts['phase']) =>
   era === notStateless ? {} : { stateless: { era, phase, isOverdue: false } }
 
+/** A cluster calls a node that it misses every second. A call to another machine may first hang for three. */
+const listenMs = { local: 1_500, remote: 5_000 }
+
 async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<NodeIdentity | null> {
-  const { disk, clock, random, log, onWait, signal } = options
+  const { settings, disk, clock, random, log, onWait, signal } = options
+  const isLocal = settings.nodes.every(({ address }) => isLoopback(address.host))
   const found = await findCluster(peers, {
     clock,
+    listenMs: settings.isOneMachine === true ? 0 : isLocal ? listenMs.local : listenMs.remote,
     signal,
     onWait(until) {
       log.info({ component: 'peers' }, `waiting: ${until}`)

@@ -37,6 +37,7 @@ export async function openCluster(
     signal,
     stateless,
     checkAdmission,
+    acceptDataLoss: settings.acceptDataLoss,
   }
   if (settings.cluster === null) await stateless?.enterAlone()
   const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...parts })

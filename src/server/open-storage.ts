@@ -30,6 +30,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
     acceptDataLoss,
     restore: restore !== false,
     isStateless: settings.isStateless === true,
+    isMember: settings.cluster !== null,
     shards,
     disk,
     journalDir,

@@ -10,13 +10,15 @@ import type { StoredBatch } from './record-batch.ts'
 import type { WireWriter } from './writer.ts'
 
 /** The versions of the protocol between nodes that this program speaks; a connection uses the highest that both sides do. */
-export const peerVersions = [0, 1] as const
+export const peerVersions = [0, 2] as const
 
 /** What every table of a message between nodes has in common. A field that comes later begins with the version that brings it. */
 export const betweenNodes = { apiKey: -1, flexibleSince: 0, versions: peerVersions } as const
 
 /** For a kind of message that version 1 brings. It is never sent to a node that speaks only version 0. */
 export const sinceVersion1 = { ...betweenNodes, versions: [1, peerVersions[1]] } as const
+
+export const sinceVersion2 = { ...betweenNodes, versions: [2, peerVersions[1]] } as const
 
 /** One kind of a union: `Fields` is the message without its `type`. */
 export interface Kind<Fields> {

@@ -85,6 +85,8 @@ export interface NodeFacts {
   readonly lostDisks: readonly DiskId[]
   /** Where other nodes reach it, by its own settings. Null: its release does not say. */
   readonly address: { readonly host: string; readonly port: number } | null
+  /** Its data directory has lost state, or was a backup or rejoining at this start. Left out for no. */
+  readonly hasLostState?: boolean
   /** Left out for an ordinary node. */
   readonly stateless?: StatelessFacts
 }
@@ -158,6 +160,7 @@ const facts = struct({
   lostDisks: tagged(0, 0, array(uuid as unknown as Type<DiskId>), []),
   host: tagged(1, 0, string, ''),
   port: tagged(2, 0, int32, 0),
+  hasLostState: tagged(3, 0, bool, false),
   era: tagged(14, 0, int64, -1),
   phase: tagged(15, 0, int8, 0),
   isOverdue: tagged(16, 0, bool, false),
@@ -299,7 +302,7 @@ function introduce({ self, secret, nonce }: Introduction) {
     magic,
     from: peerVersions[0],
     to: peerVersions[1],
-    facts: { ...facts, ...stateless },
+    facts: { ...facts, ...stateless, hasLostState: self.hasLostState === true },
     hasSecret: secret !== null,
     nonce,
   }
@@ -308,9 +311,10 @@ function introduce({ self, secret, nonce }: Introduction) {
 const toUuid = (id: DiskId | null) => (id ?? noTopicId) as string as TopicId
 
 function toFacts(row: Hello['facts']): NodeFacts {
-  const { clusterId, diskId, featureFrom, featureTo, host, port, era, phase, isOverdue, ...rest } = row
+  const { clusterId, diskId, featureFrom, featureTo, host, port, era, phase, isOverdue, hasLostState, ...rest } = row
   return {
     ...rest,
+    ...(hasLostState && { hasLostState }),
     ...(era >= 0 && { stateless: { era, phase: statelessPhases[phase] ?? 'fenced', isOverdue } }),
     clusterId: clusterId === noTopicId ? null : clusterId,
     diskId: diskId === noTopicId ? null : (diskId as string as DiskId),

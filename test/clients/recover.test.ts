@@ -81,7 +81,7 @@ it('a cluster that has lost two of three disks goes on with what the survivor ha
   // Together they are a majority of the old cluster. One dials the survivor, and one is dialled by it.
   for (const old of lost.map(node => node.spawn())) {
     assert.equal((await old.ended(60_000)).code, 78)
-    assert.match(old.stderr, /gave up this data directory.*empty the directory/)
+    assert.match(old.stderr, /continued without this data directory.*Do not delete the directory/)
   }
   for (const node of lost) await rm(node.options.dataDir, { recursive: true })
   await Promise.all(lost.map(node => node.start()))

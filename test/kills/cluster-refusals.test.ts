@@ -99,7 +99,10 @@ describe('a cluster refuses', () => {
     ])
     assert.match(secret, /^tidelog: node \d at .* has another cluster secret: start all nodes with the same /)
     assert.match(none, /only one has a cluster secret: start both with the same --cluster-secret-file$/)
-    assert.match(elsewhere, /belongs to cluster .*, this node to .*: correct --peers, or empty the data directory/)
+    assert.match(
+      elsewhere,
+      /belongs to cluster .*, this node to .*: correct --peers, or give the node .* a new --data-dir/,
+    )
 
     await using tidelog = await Tidelog.start(alone)
     assert.deepEqual(await valuesOf(tidelog.port, 'mine'), ['low water'], 'nothing of it is deleted')
@@ -116,7 +119,7 @@ describe('a cluster refuses', () => {
     try {
       assert.match(
         await refusalOf(3, backup),
-        /^tidelog: .*older copy; empty the directory, and the node replicates its data from the other nodes$/,
+        /^tidelog: .*(older copy|lacks writes).*Do not delete the directory.*tidelog rejoin/,
       )
     } finally {
       await third.start()

@@ -141,12 +141,14 @@ export class KafkaClient implements AsyncDisposable {
     name: string,
     partitions = 1,
     configs: Readonly<Record<string, string | number>> = {},
+    /** Of the only partition. */
+    brokerIds?: readonly number[],
   ): Promise<TopicId> {
     const topic = {
       name,
-      numPartitions: partitions,
+      numPartitions: brokerIds === undefined ? partitions : -1,
       replicationFactor: -1,
-      assignments: [],
+      assignments: brokerIds === undefined ? [] : [{ partitionIndex: 0, brokerIds }],
       configs: Object.entries(configs).map(([config, value]) => ({ name: config, value: String(value) })),
     }
     const { topics } = await this.call(apis.createTopics, 7, { topics: [topic] })

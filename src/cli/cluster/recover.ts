@@ -49,7 +49,10 @@ export async function recoverCluster(flags: RecoverFlags): Promise<void> {
   })
   if (done.refusal !== null) throw refusalError(done)
   if (!isForPeople) await shown(done, true)
-  const next = topic === null ? `start ${nodesText(done.missingNodes)} with empty data directories, then run` : 'run'
+  const next =
+    topic === null
+      ? `start ${nodesText(done.missingNodes)} with empty data directories, each with its --node-id and with --join and the inter-node address of node ${done.source} in place of --peers, then run`
+      : 'run'
   note(`done; ${next} tidelog cluster health --wait 10m`)
 }
 

@@ -46,6 +46,8 @@ export interface Holder {
   applied: number
   /** Grants by a leader that knew more, the oldest first. */
   waiting: readonly Grant[]
+  /** When the first renewal was sent whose grant waits, and no grant has counted since. Null while none waits. */
+  behindSinceMs: number | null
 }
 
 interface Grant {
@@ -56,6 +58,11 @@ interface Grant {
 
 /** Of a session's worth; a node that is further behind has no lease to wait for. */
 const waitingGrantsMax = 16
+/**
+ * A node that cannot follow the metadata has no lease and serves nothing. After so many sessions it stops renewing, so that the controller
+ * moves its partitions. It goes on when it has applied what one of its grants waits for.
+ */
+const behindSessionsMax = 3
 
 export type HolderEvent =
   /** `renewMs`: in place of that of the settings. */
@@ -70,7 +77,7 @@ export type HolderEffect =
   | { readonly do: 'lease'; readonly untilMs: number }
 
 export function createHolder(settings: LivenessSettings): Holder {
-  return { settings, sentMs: null, untilMs: Number.NEGATIVE_INFINITY, applied: 0, waiting: [] }
+  return { settings, sentMs: null, untilMs: Number.NEGATIVE_INFINITY, applied: 0, waiting: [], behindSinceMs: null }
 }
 
 export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
@@ -87,6 +94,7 @@ export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
 function renew(holder: Holder, nowMs: number, renewMs: number): HolderEffect[] {
   const { sentMs } = holder
   const hasJumpedBack = sentMs !== null && nowMs < sentMs
+  if (nowMs - (holder.behindSinceMs ?? nowMs) > behindSessionsMax * holder.settings.sessionMs) return []
   if (sentMs !== null && !hasJumpedBack && nowMs - sentMs < renewMs) return []
   holder.sentMs = nowMs
   if (!hasJumpedBack) return [{ do: 'renew', sentAtMs: nowMs }]
@@ -102,8 +110,10 @@ function granted(holder: Holder, { sentAtMs, knownThrough }: Grant): HolderEffec
   if (holder.sentMs === null || sentAtMs > holder.sentMs) return []
   if (knownThrough > holder.applied) {
     holder.waiting = [...holder.waiting, { sentAtMs, knownThrough }].slice(-waitingGrantsMax)
+    holder.behindSinceMs ??= sentAtMs
     return []
   }
+  holder.behindSinceMs = null
   const untilMs = sentAtMs + holder.settings.sessionMs
   if (untilMs <= holder.untilMs) return []
   holder.untilMs = untilMs

@@ -374,6 +374,7 @@ class Survey {
     const recover = `for the open segment run tidelog cluster recover --topic ${topic} --partition ${partition}`
     const more = lostOpen > 1 ? `, and likewise for ${lostOpen - 1} more, which tidelog cluster give-up lists` : ''
     return [
+      'if an earlier data directory may have them, first start its node with it',
       ...(lostRanges > lostOpen ? ['tidelog cluster give-up says what can be done'] : []),
       ...(lostOpen > 0 ? [`${recover}${more}`] : []),
     ]

@@ -4,7 +4,7 @@ import { elastic } from '../../cluster/commands.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../node/node.ts'
-import type { JoinResponse, PeerAddress } from '../../wire/peer-join.ts'
+import { anyNode, type JoinResponse, type PeerAddress } from '../../wire/peer-join.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import { isUndecided } from '../api/faults.ts'
 import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
@@ -20,6 +20,8 @@ export interface JoinRequest {
   readonly diskId: DiskId
   /** `anyNode` for a new id. */
   readonly wanted: NodeId
+  /** Its inter-node address. Left out where it names none. */
+  readonly address?: Omit<PeerAddress, 'nodeId'> | null
   /** Connects to the address that the node has named. Resolves with why it is not reached there, or with null. */
   readonly dialBack: () => Promise<string | null>
 }
@@ -34,10 +36,11 @@ export async function admit(admitter: Admitter, request: JoinRequest): Promise<J
 }
 
 async function decide({ node, clusterId, known }: Admitter, request: JoinRequest): Promise<JoinResponse> {
-  const { diskId, wanted } = request
+  const { diskId } = request
   if (!node.isRegistered || node.awaitsNewLife || !(node.isAlone || (await node.catchUp()))) {
     return { is: 'wait', why: `node ${node.peer.nodeId} has no contact with a controller` }
   }
+  const wanted = request.wanted === anyNode ? formerNodeAt(node, request) : request.wanted
   const refusal = whyNoId(node.metadata, diskId, wanted)
   if (refusal?.error === 'EXISTS') return idInUse(node, wanted)
   if (refusal !== null) return { is: 'refused', why: refusal.message }
@@ -50,6 +53,17 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   const nodeId = outcome.value as NodeId
   const nodes = known().filter(other => other.nodeId !== nodeId)
   return { is: 'admitted', clusterId, nodeId, nodes, storeUrl: node.metadata.storeUrl }
+}
+
+/** A machine that comes back with an empty disk keeps its id. `anyNode` where no node that is away had this address. */
+function formerNodeAt({ metadata, connectedPeers, peer }: Node, { address, diskId }: JoinRequest): NodeId {
+  const running = [peer, ...connectedPeers].map(({ nodeId }) => nodeId)
+  const records = [...metadata.peers]
+  // A join that is repeated gets the same id.
+  if (records.some(([, record]) => record.diskId === diskId)) return anyNode
+  const isThere = ([nodeId, { host, port }]: (typeof records)[number]) =>
+    host === address?.host && port === address.port && metadata.nodes.has(nodeId) && !running.includes(nodeId)
+  return records.find(isThere)?.[0] ?? anyNode
 }
 
 /** Other nodes may be joining at the same time, each with the next id. */

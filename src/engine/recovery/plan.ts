@@ -10,8 +10,10 @@ import {
   partitionKey,
   type Segment,
   unsealed,
+  writesToCache,
 } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
+import { rejoins } from '../../cluster/commands.ts'
 import type { Remnant } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Survey } from '../api/recovery-requests.ts'
@@ -109,7 +111,8 @@ export class Planner {
       if (segment.end === null) {
         // One replica that is the only one vouches for what it holds, even after a crash with flush: relaxed.
         remnants.push({ ...remnant, nodes: remnant.nodes.slice(0, 1) })
-        const hasReplica = this.#soundFor(segment).some(survivor => isReplica(segment, survivor))
+        const hasReplica =
+          remnant.nodes.length > 0 || this.#soundFor(segment).some(survivor => isReplica(segment, survivor))
         losses.push({ ...where, kind: hasReplica ? 'truncated' : 'lost', from, to: -1 })
         continue
       }
@@ -128,7 +131,11 @@ export class Planner {
 
   /** A sealed segment's replica may hold more than the segment: all that reach its end are equal. */
   #longestOf(segment: Segment): Remnant {
-    const held = (this.#held.get(segment.id) ?? []).filter(one => isReplica(segment, one))
+    // A disk that has rejoined is no replica, and may have the most of an open segment. A cache copy does not outlive its process.
+    const mayHaveRejoined = segment.end === null && this.#metadata.featureLevel >= rejoins
+    const isCache = ({ nodeId }: Member) => nodeId === segment.writer && writesToCache(segment)
+    const counts = (one: Member) => isReplica(segment, one) || (mayHaveRejoined && !isCache(one))
+    const held = (this.#held.get(segment.id) ?? []).filter(counts)
     const reach = ({ end }: { readonly end: number }) => Math.min(end, segment.end ?? end)
     const [longest] = held.toSorted((a, b) => reach(b) - reach(a))
     if (longest === undefined) return { segment: segment.id, end: segment.base, bytes: 0, nodes: [] }

@@ -148,7 +148,7 @@ export class RestoredNode {
   }
 }
 
-function listOf(items: readonly string[]): string {
+export function listOf(items: readonly string[]): string {
   const more = items.length > namedMax ? `, and ${items.length - namedMax} more` : ''
   return `${items.slice(0, namedMax).join(', ')}${more}`
 }

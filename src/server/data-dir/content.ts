@@ -6,7 +6,7 @@ import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { journalDiskOf, loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { fromFile, metadataFile, startsIn } from '../../cluster/snapshot.ts'
 import type { Disk } from '../../io/disk.ts'
 import { loadCheckpointTable } from '../../log/checkpoint.ts'
@@ -51,8 +51,12 @@ export interface Allowed {
   readonly restore: boolean
 }
 
-/** Throws `CORRUPT` for a directory that is not whole. Nobody else may be using it. */
-export async function checkWhole(path: string, { acceptDataLoss, restore }: Allowed, journalDir = path): Promise<void> {
+/** Throws `CORRUPT` for a directory that is not whole, or returns false if that is accepted. Nobody else may be using it. */
+export async function checkWhole(
+  path: string,
+  { acceptDataLoss, restore }: Allowed,
+  journalDir = path,
+): Promise<boolean> {
   const names = await fs.readdir(path)
   // Of everything that a node writes the identity is the first, and of what a restore writes the last.
   if (names.includes('metadata') && !names.includes('identity') && !restore) {
@@ -62,7 +66,7 @@ export async function checkWhole(path: string, { acceptDataLoss, restore }: Allo
   const tables = names.filter(name => /^checkpoint\.\d+$/.test(name))
   const journal = (await namesIn(join(journalDir, journalFolder))).filter(name => name.endsWith('.journal'))
   const partitions = await namesIn(join(path, topicsFolder))
-  if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return
+  if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return true
   if (!names.includes('identity')) throw refusal(path, 'CORRUPT', `has records, but no file identity; ${advice}`)
   if (journal.length === 0 && !acceptDataLoss) {
     throw refusal(
@@ -75,6 +79,7 @@ export async function checkWhole(path: string, { acceptDataLoss, restore }: Allo
   if (contradiction !== null && !acceptDataLoss) {
     throw refusal(path, 'CORRUPT', `has files of different times (${contradiction}); ${advice}`)
   }
+  return journal.length > 0 && contradiction === null
 }
 
 const advice = 'restore a complete copy into an empty directory'
@@ -134,7 +139,7 @@ async function findContradiction(
   for (const name of journal) {
     const header = await readJournalHeader(join(journalDir, journalFolder, name))
     if (header === null || 'unknownVersion' in header || header.fileSeq === unusedFileSeq) continue
-    if (identity !== null && header.diskId.toString('hex') !== identity.diskId)
+    if (identity !== null && header.diskId.toString('hex') !== journalDiskOf(identity))
       return `${journalFolder}/${name} is of another node`
     lives.push(header.fileSeq)
   }

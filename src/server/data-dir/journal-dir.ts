@@ -33,6 +33,8 @@ export async function journalDirOf(dataDir: string): Promise<string | null> {
 
 export interface TakenJournalDir {
   readonly lock: DataDirLock
+  /** The data directory had a journal elsewhere, and goes on without it. */
+  readonly isLost: boolean
   /** After all checks have passed: records that the two directories belong together. */
   bind(): Promise<void>
 }
@@ -82,7 +84,7 @@ export async function takeJournalDir(
       await writeLabel(join(dataDir, journalFolder), { id, directory: path })
     await fs.rm(join(path, keptFolder), { recursive: true, force: true })
   }
-  return { lock, bind }
+  return { lock, bind, isLost: known !== null && !(await isOwn()) }
 }
 
 /**

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { keptFolder } from '../../backup/keeping-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
-import { discardedEra, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
+import { discardedEra, goesOn, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
 import { statelessIdentity } from '../../engine/stateless/directory.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { checkOwner, checkShards, checkWhole } from './content.ts'
@@ -18,6 +18,8 @@ export interface TakeOptions {
   /** Whether a restore that was cut off may be begun anew. */
   readonly restore?: boolean
   readonly isStateless?: boolean
+  /** Other nodes may rely on what it has stored. */
+  readonly isMember?: boolean
   /** How many shards the machine has (`server/settings/shards.ts`). */
   readonly shards?: number
   /** Which of several data disks it is. */
@@ -36,6 +38,7 @@ export async function takeDataDir(
     acceptDataLoss,
     restore = false,
     isStateless = false,
+    isMember = false,
     shards = 1,
     disk = null,
     journalDir = null,
@@ -57,8 +60,10 @@ export async function takeDataDir(
     if (journal !== null) locks.push(journal.lock)
     if (isStateless) await checkStateless(path)
     else {
-      await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
+      const isWhole = await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
       await checkOrdinary(path)
+      // Before a new journal hides the loss.
+      if (isMember && (!isWhole || journal?.isLost === true)) await noteLostState(path)
     }
     await journal?.bind()
   } catch (error) {
@@ -69,6 +74,14 @@ export async function takeDataDir(
   await rm(join(path, keptFolder), { recursive: true, force: true })
   for (const { gap } of locks) if (gap !== null) warn(gap)
   return { ...lock, release }
+}
+
+async function noteLostState(path: string): Promise<void> {
+  const disk = nodeDisk(path)
+  const identity = await loadIdentity(disk)
+  // One that rejoins, or goes on as a backup, promises nothing.
+  if (identity !== null && identity.confirmed > 0 && identity.newLife === goesOn)
+    await saveIdentity(disk, { ...identity, hasLostState: true })
 }
 
 /** A stateless node needs nothing of a directory that is not whole, and has it emptied. */

@@ -34,5 +34,5 @@ export function reachForContacts(contacts: readonly Address[], parts: ContactPar
 }
 
 export function otherCluster({ nodeId }: NodeFacts, contact: Address): string {
-  return `this data directory belongs to another cluster than node ${nodeId} at ${addressText(contact)}; correct --join, or start with an empty data directory`
+  return `this data directory belongs to another cluster than node ${nodeId} at ${addressText(contact)}; correct --join, or give this node a new --data-dir and keep the old one`
 }

@@ -14,6 +14,8 @@ const momentMsMax = 300
 
 export interface FoundingOptions {
   readonly clock: Clock
+  /** No cluster is founded sooner: one that exists may call. */
+  readonly listenMs?: number
   /** For people, at each change: what has to happen before the node can start. */
   readonly onWait: (until: string) => void
   readonly signal?: AbortSignal
@@ -26,13 +28,15 @@ export interface FoundingOptions {
  */
 export async function findCluster(
   peers: Peers,
-  { clock, onWait, signal }: FoundingOptions,
+  { clock, listenMs = 0, onWait, signal }: FoundingOptions,
 ): Promise<{ readonly do: 'found' } | { readonly do: 'join'; readonly clusterId: TopicId } | null> {
   const { nodeId, members } = peers.facts
   const formation = new Formation(nodeId, members)
   peers.onAsked = asker => {
     if (asker.clusterId === null && peers.facts.clusterId === null) formation.told(asker.nodeId)
+    if (asker.clusterId !== null && asker.stateless == null) formation.called(asker.nodeId, asker.clusterId)
   }
+  const foundsFromMs = clock.monotonicMs() + listenMs
   const stopped = new Promise<void>(resolve => signal?.addEventListener('abort', () => resolve(), { once: true }))
   const isStopped = () => signal?.aborted === true
   let said = ''
@@ -53,6 +57,10 @@ export async function findCluster(
     const isUnconfirmed: boolean = outcome.do === 'found' && tookMs > momentMsMax && !wereAllEmpty
     wereAllEmpty = outcome.do === 'found'
     if (isUnconfirmed) continue
+    if (outcome.do === 'found' && beganMs < foundsFromMs) {
+      await Promise.race([sleep(clock, foundsFromMs - beganMs), stopped])
+      continue
+    }
     if (outcome.do === 'join') peers.joins(outcome.clusterId)
     if (outcome.do !== 'wait') {
       peers.onAsked = null

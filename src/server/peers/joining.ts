@@ -81,10 +81,10 @@ function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | nu
 export function admitJoiners(peers: Peers, admitter: Admitter, log: Logger): void {
   let underWay = 0
   const respond = async (joiner: Joiner): Promise<JoinResponse> => {
-    const { diskId, nodeId: wanted } = joiner.peer
+    const { diskId, nodeId: wanted, address } = joiner.peer
     if (diskId === null) throw new TidelogError('REFUSED', 'a joining node named no disk')
     if (underWay > joinsMax) return { is: 'wait', why: 'many nodes are joining at once' }
-    return admit(admitter, { diskId, wanted, dialBack: () => dialBack(peers, admitter, joiner, diskId) })
+    return admit(admitter, { diskId, wanted, address, dialBack: () => dialBack(peers, admitter, joiner, diskId) })
   }
   peers.onJoin = joiner => {
     const { stream, peer } = joiner

@@ -115,7 +115,7 @@ const defaultTiming: PeerTiming = {
 const strangersMax = 64
 
 /** Who this node is, once it belongs to a cluster. */
-export type PeerIdentity = Pick<NodeFacts, 'incarnation'> & {
+export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState'> & {
   readonly [Name in 'clusterId' | 'diskId']: NonNullable<NodeFacts[Name]>
 }
 
@@ -259,8 +259,8 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   /** Says from now on who this node is: its identity is durable. */
-  introduce({ clusterId, diskId, incarnation }: PeerIdentity): void {
-    this.#facts = { ...this.#facts, clusterId, diskId, incarnation }
+  introduce({ clusterId, diskId, incarnation, hasLostState = false }: PeerIdentity): void {
+    this.#facts = { ...this.#facts, clusterId, diskId, incarnation, hasLostState }
   }
 
   describe(stateless: StatelessFacts): void {
@@ -270,7 +270,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   /** Nodes with these disks are refused from now on, and told why. */
   refuseDisks(diskIds: ReadonlySet<DiskId>): void {
     const lostDisks = [...diskIds].slice(-lostDisksMax)
-    if (lostDisks.at(-1) === this.#facts.lostDisks.at(-1)) return
+    if (lostDisks.join() === this.#facts.lostDisks.join()) return
     this.#facts = { ...this.#facts, lostDisks }
     this.#factsFor = peer => namingLostDisk(this.#facts, diskIds, peer)
     for (const session of [...this.#sessions.values()]) {
@@ -403,14 +403,16 @@ export class Peers implements Network<PeerMessage>, Calls {
     const self = this.#factsFor(peer)
     // Two parts that were each recovered without the other both go on.
     if (!hasGivenUp(peer, self) || hasGivenUp(self, peer)) return
-    this.#refusals.end(refusalText({ why: 'lost disk', self, peer, where, versions: null, dialer: 'self' }))
+    const why = 'lost disk'
+    this.#refusals.end(refusalText({ why, self, peer, where, versions: null, dialer: 'self' }), why)
   }
 
   async #connect(nodeId: NodeId): Promise<void> {
     const [first, ...others] = sessionChannels
     const greeting = await this.#dial(nodeId, first as PeerChannel)
-    // A refusal proves nothing, and must not stop a node; the response to a question does.
-    if (greeting.is === 'refused' && greeting.why === 'lost disk') return this.#knock(nodeId)
+    // A refusal proves nothing. A question does: that this node is to stop, or to an empty node that it has a cluster.
+    const isUnproved = greeting.is === 'refused' && (greeting.why === 'lost disk' || greeting.peer?.clusterId === null)
+    if (isUnproved) return this.#knock(nodeId)
     if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
     const session = this.#begin(greeting.agreement, greeting.stream)
     const more = await Promise.all(others.map(channel => this.#dial(nodeId, channel)))

@@ -28,7 +28,7 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
       return `${other} has a version too far from this one (${spoken}): upgrade the older of the two, one release at a time`
     }
     case 'other cluster':
-      return `${other} belongs to cluster ${clusterText(peer)}, this node to ${clusterText(self)}: correct --peers, or empty the data directory of the node that is to join the other's cluster`
+      return `${other} belongs to cluster ${clusterText(peer)}, this node to ${clusterText(self)}: correct --peers, or give the node that is to join the other's cluster a new --data-dir, and keep its old one`
     case 'other node':
       return `${other} is not the node that --peers names there: give each node its own --node-id, and the same --peers to all`
     case 'id in use': {
@@ -39,10 +39,12 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
       return `of this node and ${other} only one has a cluster secret: start both with the same --cluster-secret-file`
     case 'wrong secret':
       return `${other} has another cluster secret: start all nodes with the same --cluster-secret-file`
-    case 'lost disk':
-      return peer?.diskId != null && self.lostDisks.includes(peer.diskId)
-        ? `${other} is refused: it was removed, or \`tidelog cluster recover\` gave up its data directory; stop that node, or empty its directory and let it join again`
-        : `${other} says that this node was removed, or that \`tidelog cluster recover\` gave up this data directory, and that the cluster continued without it; delete the directory if another node has taken its place as node ${self.nodeId}, or if it is not to return; otherwise empty the directory and start it with --join and --node-id ${self.nodeId}`
+    case 'lost disk': {
+      const how = 'the node was removed or replaced, or `tidelog cluster recover` gave up its disk'
+      if (peer?.diskId != null && self.lostDisks.includes(peer.diskId))
+        return `${other} is refused, as ${how}; its own log says what to do`
+      return `${other} says that the cluster continued without this data directory: ${how}`
+    }
     case 'other mode':
       return `of this node and ${other} only one is stateless: start all nodes of a cluster with --stateless, or none`
     case 'not ready':

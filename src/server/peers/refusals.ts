@@ -5,6 +5,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
+import { RefusedDisk } from '../../node/refused-disk.ts'
 import type { Refusal } from '../../wire/peer-handshake.ts'
 
 interface Refused {
@@ -43,19 +44,22 @@ export class Refusals {
     const all = this.#others().map(other => this.#byNode.get(other))
     const isFinal = ({ why, sinceMs, untilMs }: Refused) =>
       untilMs - sinceMs >= this.#msMax && (!this.#wasLetIn || why === 'id in use')
-    if (all.length > 0 && all.every(refused => refused !== undefined && isFinal(refused))) this.end(sentence)
+    if (all.length > 0 && all.every(refused => refused !== undefined && isFinal(refused))) this.end(sentence, why)
   }
 
   /** An address of `--join` is another cluster's. That is final only while no node of this one's own has let it in. */
   noteForeignContact(sentence: string): void {
     const nowMs = this.#clock.monotonicMs()
     this.#foreignSinceMs ??= nowMs
-    if (!this.#wasLetIn && this.#others().length > 0 && nowMs - this.#foreignSinceMs >= this.#msMax) this.end(sentence)
+    if (!this.#wasLetIn && this.#others().length > 0 && nowMs - this.#foreignSinceMs >= this.#msMax)
+      this.end(sentence, 'other cluster')
   }
 
   /** The word of one node is enough here. */
-  end(sentence: string): void {
-    this.#reject(new TidelogError('CONFIG', sentence))
+  end(sentence: string, why: Refusal): void {
+    this.#reject(
+      why === 'lost disk' || why === 'id in use' ? new RefusedDisk(sentence) : new TidelogError('CONFIG', sentence),
+    )
   }
 
   /** It has nothing against this node. */

@@ -374,6 +374,18 @@ export class FileSystem {
     folder.durableNames.set(name, file)
   }
 
+  /** A snapshot of the volume: all files as programs see them now, on stable storage. */
+  copy(): FileSystem {
+    const copy = new FileSystem()
+    for (const path of this.walk()) {
+      const folders = path.split('/').slice(0, -1)
+      copy.makeFolder(folders.join('/'))
+      for (const depth of folders.keys()) copy.syncFolder(copy.folderMark(folders.slice(0, depth).join('/') || '.'))
+      copy.poke(path, this.peek(path))
+    }
+    return copy
+  }
+
   /** Bit rot: changes bits of one byte behind everybody's back. */
   flip(path: string, position: number, mask: number): void {
     const file = this.file(path)

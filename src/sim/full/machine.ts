@@ -100,6 +100,8 @@ export class Machine {
   readonly warnings: string[] = []
   /** Its disk is one that the cluster has given up. */
   mayBeRefused = false
+  /** Why a start failed while `mayBeRefused`. */
+  refusal: string | null = null
   /** Else a report of corruption is a false one. */
   mayReportDamage = false
   /** Null before it has a disk. */
@@ -138,6 +140,14 @@ export class Machine {
     this.diskId = diskId
     this.formattedAtMs = this.#parts.scheduler.nowMs
     this.hasJoined = true
+  }
+
+  /** While it is down: a disk that it had before. */
+  async mount(files: FileSystem): Promise<void> {
+    this.#files = files
+    const identity = await loadIdentity(new MemoryDisk({ files, prng: this.#parts.prng.fork() }))
+    this.diskId = identity?.diskId ?? null
+    this.formattedAtMs = this.#parts.scheduler.nowMs
   }
 
   /** While it is down: a backup on an empty disk, as `tidelog restore` leaves it. */
@@ -193,7 +203,8 @@ export class Machine {
         // A stateless node exits when the store denies it access. Its supervisor starts it again.
         this.kill()
         scheduler.after(restartMs, () => this.#lives === life.number && this.start())
-      } else if (!this.mayBeRefused) onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
+      } else if (this.mayBeRefused) this.refusal = String(error)
+      else onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
     })
   }
 

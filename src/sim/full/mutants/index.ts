@@ -14,6 +14,7 @@ import { joinMutants } from './joins.ts'
 import { leavingMutants } from './leaving.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
+import { refusedDiskMutants } from './refused-disks.ts'
 import { statelessMutants } from './stateless.ts'
 import { zoneMutants } from './zones.ts'
 
@@ -45,6 +46,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [{ file: 'src/node/copies-on-disk.ts', find: 'await removeCacheFiles(found.store.io.disk)', replace: '' }],
   },
   ...joinMutants,
+  ...refusedDiskMutants,
   {
     name: 'counts a copy of a batch before it is synced',
     scenario: 'nodes-power-losses',

@@ -12,6 +12,7 @@ import { lossScenarios } from './losses.ts'
 import { operatorScenarios } from './operators.ts'
 import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
+import { refusedDiskScenarios } from './refused-disks.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
@@ -99,6 +100,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...queueScenarios,
   idlePartitions,
   ...forwardingScenarios,
+  ...refusedDiskScenarios,
 ]
 
 /** So many troubles, with some peace between them. */

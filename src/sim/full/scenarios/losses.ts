@@ -107,14 +107,7 @@ const partitionLost: NodesScenario = {
     const whole = await ask(run, prng.pick(survivors), {})
     if (!whole?.refusal?.includes('has a controller'))
       return run.broken('no refusal', 'a cluster with a controller is recovered')
-    for (const { name: topic } of (run.engines[0] as Engine).topics()) {
-      const nodeId = prng.pick(survivors)
-      const plan = await ask(run, nodeId, { topic })
-      if (plan?.refusal?.includes('needs no recovery')) continue
-      const done = await ask(run, nodeId, { topic, isAccepted: true, missingNodes: plan?.missingNodes ?? [] })
-      if (done?.refusal !== null) return run.broken('no recovery', `${topic}: ${done?.refusal}`)
-      run.count('partitions recovered', done.losses.filter(({ to }) => to < 0).length)
-    }
+    await recoverPartitions(run, survivors)
     await run.pass(2000 * prng.float())
     // They were only thought to be lost.
     for (const nodeId of lost) run.start(nodeId)
@@ -235,7 +228,7 @@ export const lossScenarios: readonly NodesScenario[] = [
   ...[backupsApart, grownBackups],
 ]
 
-async function beginLedger(run: NodesRun): Promise<Ledger> {
+export async function beginLedger(run: NodesRun): Promise<Ledger> {
   const ledger = new Ledger(run)
   await ledger.begin()
   await run.pass(500 + 2000 * run.prng.float())
@@ -328,8 +321,20 @@ async function returnInVain(run: NodesRun, nodeId: number): Promise<void> {
   run.machine(nodeId).mayBeRefused = false
 }
 
+/** `tidelog cluster recover --topic` for every topic that needs it. */
+export async function recoverPartitions(run: NodesRun, survivors: readonly number[]): Promise<void> {
+  for (const { name: topic } of run.isBroken ? [] : (run.engines[0] as Engine).topics()) {
+    const nodeId = run.prng.pick(survivors)
+    const plan = await ask(run, nodeId, { topic })
+    if (plan?.refusal?.includes('needs no recovery')) continue
+    const done = await ask(run, nodeId, { topic, isAccepted: true, missingNodes: plan?.missingNodes ?? [] })
+    if (done?.refusal !== null) return run.broken('no recovery', `${topic}: ${done?.refusal}`)
+    run.count('partitions recovered', done.losses.filter(({ to }) => to < 0).length)
+  }
+}
+
 /** What `tidelog cluster give-up` does: for sealed segments that are lost although their partition could go on. */
-async function giveUpLostSegments(run: NodesRun): Promise<void> {
+export async function giveUpLostSegments(run: NodesRun): Promise<void> {
   await run.pass(1500)
   const engine = run.engines[0]
   if (run.isBroken || engine === undefined) return
@@ -363,13 +368,13 @@ async function replace(run: NodesRun, nodeId: number): Promise<void> {
   run.start(nodeId)
 }
 
-async function allServe(run: NodesRun): Promise<void> {
+export async function allServe(run: NodesRun): Promise<void> {
   if (!(await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)) && !run.isBroken) {
     run.broken('no start', `not all nodes run: ${run.state}`)
   }
 }
 
-async function mustHeal(run: NodesRun): Promise<void> {
+export async function mustHeal(run: NodesRun): Promise<void> {
   if (!run.isBroken) await run.mustBeHealthy(run.prng.pick(run.nodeIds))
   const stopped = run.engines.find(({ archive }) => (archive?.problem ?? null) !== null)
   if (stopped !== undefined) run.broken('store stopped', `node ${stopped.nodeId}: ${stopped.archive?.problem}`)

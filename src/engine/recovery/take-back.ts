@@ -1,0 +1,137 @@
+/**
+ * The first start after `tidelog rejoin` (docs/internals/decisions/0074-a-refused-disk-rejoins.md). The node knows the current metadata, and
+ * its chain has not begun, so none of its files has been cut or deleted yet. It records the replicas that the cluster lacks, and saves
+ * records whose offsets were given out again to files. Every step may be repeated.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { Offset } from '../../base/ids.ts'
+import { flattenRope } from '../../base/rope.ts'
+import type { RestoredSegment } from '../../chain/events.ts'
+import { archivedEnd, isArchived, isGivenUp, isStored, type Partition, type Segment } from '../../chain/segment.ts'
+import { isLost } from '../../cluster/chain-changes.ts'
+import { type Command, rejoins } from '../../cluster/commands.ts'
+import { otherHolders } from '../../cluster/holdings.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Disk } from '../../io/disk.ts'
+import { syncFile, syncFolder } from '../../log/whole-file.ts'
+import type { Node } from '../../node/node.ts'
+import type { StoredCopies } from '../../node/stored-copies.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import { untilDecided } from '../api/until-decided.ts'
+import { lacksFenceQuorum } from './plan.ts'
+import { listOf } from './restored-node.ts'
+
+export interface TakeBackParts {
+  readonly clock: Clock
+  readonly disk: Disk
+  readonly node: Node
+  readonly copies: Pick<StoredCopies, 'restored' | 'find'>
+  /** The disk has all that was acknowledged in segments that this incarnation, or an earlier one, wrote. */
+  readonly wholeThrough: number
+  readonly warn: (message: string) => void
+}
+
+export const leftOverFolder = 'left-over'
+const proposalsMax = 64
+const readBytes = 1 << 20
+
+export async function takeBack(parts: TakeBackParts): Promise<void> {
+  const { clock, node, copies, warn } = parts
+  const [taken, saved]: [string[], string[]] = [[], []]
+  const nameOf = ({ partition }: RestoredSegment) =>
+    `${node.metadata.topics.get(partition.topicId)?.name}-${partition.index}`
+  const offers = copies.restored(true).flatMap(copy => {
+    const offer = offerOf(parts, copy)
+    return offer === null ? [] : [{ copy, offer }]
+  })
+  if (offers.some(({ offer }) => offer === 'for recovery' || offer.do === 'takeBack')) await raiseLevel(parts)
+  for (let from = 0; from < offers.length; from += proposalsMax) {
+    const some = offers.slice(from, from + proposalsMax).map(async ({ copy, offer }) => {
+      const isTaken = offer !== 'for recovery' && (await untilDecided(clock, () => node.propose(offer))).ok
+      if (isTaken && copy.end > copy.base) taken.push(`offsets ${copy.base} to ${copy.end - 1} of ${nameOf(copy)}`)
+    })
+    await Promise.all(some)
+  }
+  for (const copy of copies.restored(true)) {
+    const from = firstLeftOver(node.metadata.partition(copy.partition), copy)
+    if (from >= copy.end) continue
+    const path = `${leftOverFolder}/${nameOf(copy)}.${from}.${copy.segment}.log`
+    await saveRecords(parts, copy, from, path)
+    saved.push(path)
+  }
+  if (taken.length > 0) warn(`the cluster took back from this data directory: ${listOf(taken)}`)
+  if (saved.length > 0) {
+    warn(
+      `the cluster went on without some records of this data directory, and has other records at their offsets; \`tidelog inspect --records\` prints them from ${listOf(saved)}`,
+    )
+  }
+}
+
+/** `for recovery`: an operator decides where the segment ends, and `cluster recover --topic` counts this replica. */
+function offerOf({ node, wholeThrough }: TakeBackParts, copy: RestoredSegment): Command | 'for recovery' | null {
+  const { metadata, peer: replica } = node
+  const partition = metadata.partition(copy.partition)
+  const segment = partition?.chain.find(({ id }) => id === copy.segment)
+  if (partition === null || segment === undefined || isStored(segment)) return null
+  const about = { topicId: copy.partition.topicId, partition: copy.partition.index, segment: segment.id, replica }
+  const command = { do: 'takeBack', ...about, end: copy.end, bytes: copy.bytes ?? 0 } as const
+  if (segment.end === null) {
+    const disks = [...metadata.nodes].map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
+    if (!lacksFenceQuorum(partition, disks)) return null
+    return segment.replicas.length === 1 && segment.writerIncarnation <= wholeThrough ? command : 'for recovery'
+  }
+  if (segment.state !== 'sealed' || isArchived(segment) || copy.end <= archivedEnd(segment)) return null
+  const isWhole = copy.end >= segment.end
+  if (isGivenUp(segment) || (!isWhole && isLost(segment, metadata))) return command
+  // A node that is down may never return.
+  const isServed = otherHolders(metadata.nodes, segment, replica.nodeId).some(nodeId => node.isLive(nodeId))
+  return isWhole && !isServed ? { do: 'addReplica', ...about } : null
+}
+
+async function raiseLevel({ clock, node }: TakeBackParts): Promise<void> {
+  const raise = async () => (await raiseLevelPastDownNodes(node, rejoins)) ?? ({ ok: true, value: 0 } as const)
+  const outcome = await untilDecided(clock, raise)
+  if (outcome.ok) return
+  throw new TidelogError(
+    'CONFIG',
+    `this data directory has records that the cluster lacks, but ${outcome.message}; upgrade all nodes, then start this one again`,
+  )
+}
+
+/** From this offset on, the log does not have the records of the replica, and neither retention nor compaction has removed them. */
+function firstLeftOver(partition: Partition | null, { segment: id, base, end }: RestoredSegment): Offset {
+  if (partition === null || end <= partition.logStartOffset) return end
+  const segment = partition.chain.find(one => one.id === id)
+  if (segment !== undefined) return segment.sealReason === 'forced recovery' ? (segment.end ?? end) : end
+  const isRewrite = ({ sealReason, originId }: Segment) => sealReason === 'compaction' || originId !== undefined
+  const successor = partition.chain.findLast(one => one.base <= Math.max(base, partition.logStartOffset))
+  return successor !== undefined && isRewrite(successor) ? end : base
+}
+
+/** In the format of Kafka's segment files. */
+async function saveRecords({ disk, copies }: TakeBackParts, held: RestoredSegment, first: Offset, path: string) {
+  const { log, copy } = copies.find(held.segment) as NonNullable<ReturnType<StoredCopies['find']>>
+  await disk.makeDirectory(leftOverFolder)
+  await disk.remove(path)
+  const file = await disk.open(path, 'create')
+  try {
+    for (let [from, position] = [first, 0]; from < held.end; ) {
+      const read = await log.readCopy(copy, { from, bytesMax: readBytes, minOne: true }, held.end)
+      const bytes = Buffer.from(flattenRope(read.records))
+      read.release?.()
+      if (bytes.length === 0) break
+      await file.write([bytes], position)
+      position += bytes.length
+      for (let at = 0; at < bytes.length; ) {
+        const header = readBatchHeader(bytes, at)
+        from = (header.baseOffset + header.lastOffsetDelta + 1) as Offset
+        at += header.bytes
+      }
+    }
+    await syncFile(file, path)
+  } finally {
+    await file.close()
+  }
+  for (const folder of [leftOverFolder, '.']) await syncFolder(disk, folder)
+}

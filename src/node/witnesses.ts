@@ -1,0 +1,64 @@
+/**
+ * Notices a disk that has lost writes without a trace, as by a rollback to a snapshot. Raft and the chain rely on a disk never doing that.
+ *
+ * Each node tells a few others how far its journal is durable. They keep that in memory, and tell it back as the first message of every
+ * new connection. So a node learns of its loss before it hears a request for a vote or a fence from a node that knows.
+ */
+import type { NodeId } from '../base/ids.ts'
+import type { Peer } from '../chain/messages.ts'
+import type { Membership } from '../raft/membership.ts'
+import type { PeerMessage } from './peer-messages.ts'
+import type { NodeView } from './view.ts'
+
+type Synced = Extract<PeerMessage, { readonly type: 'synced' }>
+
+/** A rollback by less than this may go unnoticed here. */
+const tellMs = 250
+const witnessesMax = 5
+
+export class Witnesses {
+  readonly #node: NodeView
+  /** Writes of this process must not make up for those that an earlier one has lost. */
+  readonly #groupAtStart: number
+  /** The last word of each other node. */
+  readonly #heard = new Map<NodeId, Synced>()
+  #toldGroup = -1
+  #toldMs = Number.NEGATIVE_INFINITY
+
+  constructor(node: NodeView) {
+    this.#node = node
+    this.#groupAtStart = this.#group
+  }
+
+  tick(nowMs: number, membership: Membership): void {
+    const group = this.#group
+    if (group === this.#toldGroup || nowMs - this.#toldMs < tellMs) return
+    this.#toldGroup = group
+    this.#toldMs = nowMs
+    const { nodeId, diskId, incarnation } = this.#node.peer
+    const others = membership.filter(seat => seat.nodeId !== nodeId)
+    const votersFirst = others.toSorted((a, b) => +(b.role === 'voter') - +(a.role === 'voter'))
+    for (const seat of votersFirst.slice(0, witnessesMax))
+      this.#node.tell(seat.nodeId, { type: 'synced', diskId, incarnation, group })
+  }
+
+  gainPeer({ nodeId, diskId }: Peer): void {
+    const heard = this.#heard.get(nodeId)
+    if (heard?.diskId === diskId) this.#node.tell(nodeId, heard)
+    // It may have restarted, and know nothing of this node.
+    this.#toldGroup = -1
+  }
+
+  /** False if the message proves that this node has lost writes. */
+  take(from: Peer, message: Synced): boolean {
+    const { diskId, incarnation } = this.#node.peer
+    if (message.diskId === from.diskId) this.#heard.set(from.nodeId, message)
+    if (message.diskId !== diskId) return true
+    // A virtual machine that is rolled back with its memory goes on as the same incarnation.
+    return message.group <= (message.incarnation === incarnation ? this.#group : this.#groupAtStart)
+  }
+
+  get #group(): number {
+    return this.#node.ports.store.durableGroup ?? -1
+  }
+}

@@ -1,0 +1,38 @@
+/** The start of a cluster node whose data directory is known to lack what it had confirmed. It takes part in nothing on that state. */
+import { TidelogError } from '../base/errors.ts'
+import type { NodeIdentity } from '../cluster/identity.ts'
+import { nodesText } from '../engine/api/cluster-findings.ts'
+import { afterLostState, goOnAsBackup, rejoin } from '../engine/joining/rejoin.ts'
+import { sleep } from '../io/clock.ts'
+import { lostStateText, rejoinAdvice } from '../node/refused-disk.ts'
+import type { ClusterOptions } from './cluster.ts'
+import type { Peers } from './peers/network.ts'
+
+const askMs = 200
+
+/** Returns the identity with which the node goes on; null when `signal` came first. */
+export async function settleLostState(
+  peers: Peers,
+  identity: NodeIdentity,
+  { disk, random, clock, log, signal, onWait, acceptDataLoss }: ClusterOptions,
+): Promise<NodeIdentity | null> {
+  if (peers.addresses.length === 0) return goOnAsBackup(disk, identity)
+  if (acceptDataLoss !== true) throw new TidelogError('CONFIG', `${lostStateText(identity.nodeId)}. ${rejoinAdvice}`)
+  for (let said = ''; !signal.aborted; await sleep(clock, askMs)) {
+    const facts = await Promise.all(peers.addresses.map(address => peers.ask(address)))
+    const answers = facts.map(one => (one?.clusterId === identity.clusterId ? one : null))
+    const decision = afterLostState(answers)
+    if (decision !== 'wait') onWait(null)
+    if (decision === 'go on as a backup') return goOnAsBackup(disk, identity)
+    if (decision === 'rejoin') {
+      log.warn({ component: 'cluster' }, 'this node has lost state that it had confirmed, and rejoins as a new disk')
+      return rejoin(disk, random, identity)
+    }
+    const silent = peers.addresses.filter((_, i) => answers[i] === null).map(({ nodeId }) => nodeId)
+    const until = `${nodesText(silent)} must respond, as this node has lost state; if all other data directories are lost for good, run \`tidelog rejoin --last\` with this --data-dir`
+    if (until !== said) log.info({ component: 'peers' }, `waiting: ${until}`)
+    said = until
+    onWait(until)
+  }
+  return null
+}

@@ -1,0 +1,60 @@
+/** Planted bugs of disks that have lost state, that rejoin, or that hang. */
+import type { NodesMutant } from './index.ts'
+
+const takeBack = 'src/engine/recovery/take-back.ts'
+
+export const refusedDiskMutants: readonly NodesMutant[] = [
+  {
+    name: 'no node says how far another one’s journal was durable',
+    scenario: 'nodes-rolled-back',
+    seedsMax: 10,
+    edits: [{ file: 'src/node/witnesses.ts', find: 'if (heard?.diskId === diskId)', replace: 'if (false)' }],
+  },
+  {
+    name: 'a directory that has lost its journal keeps its disk id',
+    scenario: 'nodes-lost-journal',
+    seedsMax: 20,
+    edits: [
+      {
+        file: 'src/engine/joining/rejoin.ts',
+        find: 'randomId(random) as string as DiskId',
+        replace: 'identity.diskId',
+      },
+    ],
+  },
+  {
+    name: 'a segment that was given up is not taken back',
+    scenario: 'nodes-empty-mount',
+    seedsMax: 30,
+    kinds: ['lost'],
+    edits: [{ file: takeBack, find: 'if (isGivenUp(segment) || (', replace: 'if (false || (' }],
+  },
+  {
+    name: 'records whose offsets were given out again are dropped without a copy',
+    scenario: 'nodes-empty-mount',
+    seedsMax: 30,
+    kinds: ['lost'],
+    edits: [{ file: takeBack, find: 'if (from >= copy.end) continue', replace: 'continue' }],
+  },
+  {
+    name: 'a recovery does not count the replica on a disk that has rejoined',
+    scenario: 'nodes-rolled-back',
+    seedsMax: 30,
+    kinds: ['lost'],
+    edits: [{ file: 'src/engine/recovery/plan.ts', find: '(mayHaveRejoined && !isCache(one))', replace: 'false' }],
+  },
+  {
+    name: 'a node that cannot follow the metadata goes on renewing its lease',
+    scenario: 'nodes-hung-disk',
+    seedsMax: 5,
+    kinds: ['stuck node is up'],
+    edits: [{ file: 'src/cluster/control/liveness.ts', find: 'holder.behindSinceMs ??= sentAtMs', replace: '' }],
+  },
+  {
+    name: 'a controller whose disk hangs stays the controller',
+    scenario: 'nodes-hung-disk',
+    seedsMax: 10,
+    kinds: ['stuck node is up'],
+    edits: [{ file: 'src/node/control-loop.ts', find: '    this.#leaveIfStuck(nowMs)\n', replace: '' }],
+  },
+]
