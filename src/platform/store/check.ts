@@ -9,7 +9,6 @@ import { randomBytes } from 'node:crypto'
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { sleep } from '../../io/clock.ts'
 import {
   deleteErrorText,
   firstEntry,
@@ -20,7 +19,7 @@ import {
 } from '../../io/object-store.ts'
 import { removeSoonAfterPut, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { patiently, type Sleep } from '../../objects/retry.ts'
-import { nodeClock } from '../clock.ts'
+import { pause as realPause } from '../real-time.ts'
 
 export type StoreTry = 'reads back' | 'checks sums' | 'short ends' | 'only new' | 'deletes' | 'no versions'
 
@@ -33,9 +32,8 @@ export interface Finding {
 
 const endBytes = 65_536
 
-const wait: Sleep = waitMs => sleep(nodeClock, waitMs)
 
-export async function checkStore(store: ObjectStore, pause = wait): Promise<Finding[]> {
+export async function checkStore(store: ObjectStore, pause: Sleep = realPause): Promise<Finding[]> {
   const trial = new Trial(store, pause, ask => patiently(ask, pause))
   try {
     // In order: what does not read back cannot be judged by reading.
@@ -53,7 +51,7 @@ export async function checkStore(store: ObjectStore, pause = wait): Promise<Find
  * The first of these tries: what every use of a store rests on. Rejects with what the store says, or why it cannot be used. A start decides
  * for itself whether to try again.
  */
-export async function checkReadsBack(store: ObjectStore, pause = wait): Promise<void> {
+export async function checkReadsBack(store: ObjectStore, pause: Sleep = realPause): Promise<void> {
   const trial = new Trial(store, pause, ask => ask())
   const { isGood, sentence } = await trial.readsBack()
   await trial.cleanUp()
