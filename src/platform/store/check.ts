@@ -32,7 +32,6 @@ export interface Finding {
 
 const endBytes = 65_536
 
-
 export async function checkStore(store: ObjectStore, pause: Sleep = realPause): Promise<Finding[]> {
   const trial = new Trial(store, pause, ask => patiently(ask, pause))
   try {
