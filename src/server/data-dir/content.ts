@@ -51,7 +51,7 @@ export interface Allowed {
   readonly restore: boolean
 }
 
-/** Throws `CORRUPT` for a directory that is not whole, or returns false if that is accepted. Nobody else may be using it. */
+/** Throws `CORRUPT` for a directory that is not whole, unless that is accepted; false if it may have lost something. Nobody else may be using it. */
 export async function checkWhole(
   path: string,
   { acceptDataLoss, restore }: Allowed,
@@ -66,7 +66,8 @@ export async function checkWhole(
   const tables = names.filter(name => /^checkpoint\.\d+$/.test(name))
   const journal = (await namesIn(join(journalDir, journalFolder))).filter(name => name.endsWith('.journal'))
   const partitions = await namesIn(join(path, topicsFolder))
-  if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return true
+  // A restore from the store leaves only the metadata. A node that has only ever written to its journal leaves nothing.
+  if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return names.includes('metadata')
   if (!names.includes('identity')) throw refusal(path, 'CORRUPT', `has records, but no file identity; ${advice}`)
   if (journal.length === 0 && !acceptDataLoss) {
     throw refusal(
