@@ -25,6 +25,12 @@ class Quorum {
     return this.membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId)
   }
 
+  /** Of the voters. */
+  get racks(): string {
+    const racks = this.voters.map(nodeId => this.cluster.metadata.nodes.get(node(nodeId))?.rack)
+    return racks.sort().join('')
+  }
+
   set(nodeId: number, fields: Partial<Node>): void {
     const { nodes } = this.cluster.metadata
     nodes.set(node(nodeId), { ...(nodes.get(node(nodeId)) as Node), ...fields })
@@ -105,6 +111,77 @@ describe('the voters', () => {
     shards.cluster.hosts.set(4, 'b.example')
     shards.cluster.start(4)
     assert.deepEqual(shards.settle(), ['addLearner 4', 'promote 4', 'demote 3'])
+  })
+
+  it('stay three while five would give one rack a majority', () => {
+    const quorum = settled(['a', 'b', 'c'])
+    const join = (nodeId: number, rack: string) => {
+      quorum.cluster.start(nodeId, rack)
+      quorum.settle()
+      return quorum.voters
+    }
+    join(4, 'a')
+    assert.deepEqual(join(5, 'a'), [1, 2, 3])
+    assert.ok([4, 5].every(nodeId => isSeated(quorum.cluster.metadata, quorum.membership, node(nodeId))))
+    assert.deepEqual(join(6, ''), [1, 2, 3], 'a node without a rack may be in any')
+    assert.deepEqual(join(7, 'b'), [1, 2, 3, 4, 7])
+    quorum.set(2, { state: 'draining' })
+    quorum.settle()
+    assert.deepEqual(quorum.racks, 'abc')
+    quorum.set(5, { rack: 'c' })
+    quorum.settle()
+    assert.deepEqual(quorum.racks, 'aabcc')
+    quorum.set(3, { rack: 'a' })
+    quorum.settle()
+    assert.deepEqual(quorum.racks, 'abc')
+  })
+
+  it('are five in two racks, where no choice survives the loss of either', () => {
+    assert.equal(settled(['a', 'a', 'a', 'a', 'b']).racks, 'aaaab')
+  })
+
+  it('return to their racks when a disk was replaced', () => {
+    const quorum = settled(['a', 'b', 'c', 'a', 'a'])
+    quorum.cluster.wipe(2)
+    quorum.set(2, { rack: 'b' })
+    quorum.settle()
+    assert.equal(quorum.racks, 'abc')
+  })
+
+  it('include one broker, where only it is in a third rack', () => {
+    const quorum = settled(['a', 'b', 'c'])
+    quorum.set(3, { role: 'broker' })
+    quorum.cluster.start(4, 'a')
+    quorum.cluster.start(5, 'c')
+    quorum.set(5, { role: 'broker' })
+    quorum.settle()
+    assert.deepEqual(quorum.voters, [1, 2, 3])
+    quorum.cluster.start(6, 'b')
+    quorum.settle()
+    assert.deepEqual(quorum.voters, [1, 2, 3, 4, 6])
+  })
+
+  it('survive the loss of any rack or machine whenever the nodes allow it, as nodes join and drain', () => {
+    for (let seed = 1; seed <= 150; seed++) {
+      const prng = new Prng(seed)
+      const quorum = settled(['a'])
+      const { nodes } = quorum.cluster.metadata
+      const racks = ['a', 'b', 'c', 'd'].slice(0, prng.between(1, 4))
+      for (let nodeId = 2; nodeId <= 9; nodeId++) {
+        const rack = prng.pick(racks)
+        quorum.cluster.hosts.set(nodeId, `${rack}${prng.between(1, 2)}.example`)
+        quorum.cluster.start(nodeId, rack)
+        if (prng.chance(0.2)) quorum.set(prng.between(1, nodeId - 1), { state: 'draining' })
+        assert.ok(quorum.settle().length < 12, `seed ${seed}`)
+        const active = [...nodes.values()].filter(({ state }) => state === 'active')
+        const voters = quorum.voters.map(id => nodes.get(node(id)) as Node)
+        for (const domainOf of [(one: Node) => one.rack, (one: Node) => one.addresses[0]?.host]) {
+          const most = Math.max(...[...Map.groupBy(voters, domainOf).values()].map(({ length }) => length))
+          const isPossible = new Set(active.map(domainOf)).size >= 3
+          assert.ok(!isPossible || 2 * most < voters.length, `seed ${seed}: ${voters.map(domainOf)}`)
+        }
+      }
+    }
   })
 
   it('are nodes that store records, where there are enough', () => {

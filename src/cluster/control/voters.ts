@@ -78,18 +78,19 @@ interface Candidate extends Seat {
 }
 
 /** Each outweighs any number of those after it. */
-const costs = { absent: 1e8, draining: 1e6, storesNothing: 1e4, sameRack: 1e2, sameMachine: 1 }
+const costs = { absent: 1e8, draining: 1e6, notPreferred: 1e4, sameRack: 1e2, sameMachine: 1 }
 
 function chooseVoters(view: QuorumView): QuorumStep {
   const { metadata, membership, isAbsent } = view
-  const candidates = membership.map(seat => candidateOf(view, seat))
-  const voters = candidates.filter(({ role }) => role === 'voter')
   const present = [...metadata.nodes].filter(([, { diskId }]) => diskId !== noDisk)
-  const able = present.filter(([nodeId, node]) => isPreferred(node) && !isAbsent(nodeId))
+  const able = present.filter(([nodeId, node]) => mayVote(node) && !isAbsent(nodeId)).map(([, node]) => node)
+  const preferred = preferredOf(metadata, able)
+  const candidates = membership.map(seat => candidateOf(view, seat, preferred))
+  const voters = candidates.filter(({ role }) => role === 'voter')
   // A node is removed only after it has lost its vote. Where too few others stay, it keeps the vote until it is drained.
   const areTooFew = present.filter(([, node]) => mayVote(node)).length < 3
   const counted = areTooFew ? present.filter(([nodeId, node]) => mayVote(node) || !view.isDrained(nodeId)) : present
-  const wanted = votersWanted(counted.length, able.length)
+  const wanted = votersWanted(metadata, counted.length, preferred)
   if (voters.length > wanted) return demoteOne(view, voters)
   // A draining node may stay a voter for lack of others, but its removal must not wait for an election.
   const successors = mayVote(metadata.nodes.get(view.leader)) ? [] : successorsOf(view)
@@ -106,19 +107,44 @@ function chooseVoters(view: QuorumView): QuorumStep {
   return change('promote', bestFirst(learners.filter(isBetter)))
 }
 
-/** Five voters only where five nodes are fit for it. Two nodes have one voter: with two, the loss of either would stop both. */
-function votersWanted(nodes: number, preferred: number): number {
-  if (preferred >= 5) return 5
+/**
+ * Five voters only where five nodes are fit for it, and where they survive the loss of a rack or a machine if three would.
+ * Two nodes have one voter: with two, the loss of either would stop both.
+ */
+function votersWanted(metadata: Records, nodes: number, preferred: readonly Node[]): number {
+  const spreadsFive = (domainOf: DomainOf) => {
+    const domains = [...Map.groupBy(preferred, domainOf).values()]
+    return domains.length < 3 || domains.reduce((seats, { length }) => seats + Math.min(length, 2), 0) >= 5
+  }
+  if (preferred.length >= 5 && failureDomains(metadata).every(spreadsFive)) return 5
   return nodes >= 3 ? 3 : 1
 }
 
-/** A node that stores no records may be thrown away with its disk at any time. */
-const isPreferred = (node: Node) => mayVote(node) && mayStore(node)
+type DomainOf = (node: Node) => string
 
-function candidateOf({ metadata, isLive, isAbsent }: QuorumView, seat: Seat): Candidate {
+const failureDomains = ({ nodes }: Records): DomainOf[] => [({ rack }) => rack, node => machineOf(node, nodes.values())]
+
+/** Those of the nodes that the voters should be chosen from. */
+function preferredOf(metadata: Records, able: readonly Node[]): Node[] {
+  // A node that stores no records may be thrown away with its disk at any time.
+  const storing = able.filter(mayStore)
+  // A node that names no rack may be in any of them.
+  const named = storing.filter(({ rack }) => rack !== '')
+  if (new Set(named.map(({ rack }) => rack)).size >= 3) return named
+  if (storing.length === able.length) return storing
+  // One of two racks or machines has a majority, unless a broker in a third breaks the tie.
+  for (const domainOf of failureDomains(metadata)) {
+    const domains = new Set(storing.map(domainOf))
+    const third = domains.size === 2 && able.find(node => domainOf(node) !== '' && !domains.has(domainOf(node)))
+    if (third) return [...storing, third]
+  }
+  return storing
+}
+
+function candidateOf({ metadata, isLive, isAbsent }: QuorumView, seat: Seat, preferred: readonly Node[]): Candidate {
   const { nodeId, diskId, role } = seat
   const node = metadata.nodes.get(nodeId)
-  const unfit = !mayVote(node) ? costs.draining : !mayStore(node) ? costs.storesNothing : 0
+  const unfit = !mayVote(node) ? costs.draining : preferred.includes(node as Node) ? 0 : costs.notPreferred
   const cost = isAbsent(nodeId) ? costs.absent : unfit
   const machine = node === undefined ? '' : machineOf(node, metadata.nodes.values())
   return { nodeId, diskId, role, isLive: isLive(nodeId), rack: node?.rack ?? '', machine, cost }
@@ -158,8 +184,11 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
   if (seat?.role !== 'learner') return seat !== null
   if (metadata.featureLevel < elastic) return false
   const voters = membership.filter(one => one.role === 'voter' && !isGone(metadata, one))
-  const up = [...metadata.nodes.values()].filter(node => node.isUp && mayVote(node))
-  return voters.length >= votersWanted(up.length, up.filter(isPreferred).length)
+  const areEnoughFor = (nodes: Node[]) =>
+    voters.length >= votersWanted(metadata, nodes.length, preferredOf(metadata, nodes))
+  const active = [...metadata.nodes.values()].filter(mayVote)
+  // The controller counts a node that is down until it is absent.
+  return voters.length >= 5 || areEnoughFor(active.filter(({ isUp }) => isUp)) || areEnoughFor(active)
 }
 
 /** Voters that are gone for good, if the others are too few to keep a majority after one more loss. */
