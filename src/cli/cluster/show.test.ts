@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { affectedText, clusterText } from './show.ts'
+import { affectedText, clusterText, survivalLines } from './show.ts'
 
 const node = { up: true, controller: false, voter: true, rack: 'a', doors: {}, leads: 1, copies: 2, behind: 0 }
 const cluster = { clusterId: 'id', status: 'healthy', partitions: { total: 2 }, problems: [], affected: [] }
@@ -31,4 +31,12 @@ it('cluster health shows ten of the partitions that wait for a volume, and all f
   const affected = Array.from({ length: 100 }, (_, partition) => ({ ...row, partition }))
   const rowsFor = (code: string) => affectedText({ affected, problems: [{ code, message: '' }] }).match(/^orders/gm)
   assert.deepEqual([rowsFor('VOLUME_NEEDED')?.length, rowsFor('NO_LEADER')?.length], [10, 100])
+})
+
+it('cluster health says what the cluster survives', () => {
+  const survives = { metadata: { nodes: 2, machines: 2, racks: 1 }, records: { nodes: 1, machines: 0, racks: null } }
+  assert.equal(
+    survivalLines(survives),
+    'metadata survives the loss of: 2 nodes, 1 rack\nrecords survive the loss of: 1 node, 0 machines\n',
+  )
 })

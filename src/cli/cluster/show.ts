@@ -1,6 +1,7 @@
 /** `cluster info` and `cluster health`: what `/api/v1/cluster` of any node says, for people and scripts. */
 import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
+import type { Survival, Tolerance } from '../../engine/health/survival.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { askUntil } from '../client/ask-until.ts'
 import { parseBrokers } from '../client/brokers.ts'
@@ -56,6 +57,7 @@ interface ClusterFacts {
   /** These are left out by older brokers. */
   readonly notes?: readonly { readonly code: string; readonly message: string }[]
   readonly missingBytes?: number
+  readonly survives?: Survival
   readonly lost?: readonly Json[]
   readonly drains?: readonly Json[]
   readonly moves?: readonly Move[]
@@ -84,10 +86,12 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
     ({ status }) => status === 'healthy',
   )
   const { status, problems, affected, partitions, notes = [], missingBytes = null, lost = [], drains = [] } = cluster
+  const { survives = null } = cluster
   await show(flags.output, {
-    data: { status, problems, notes, partitions, missingBytes, lost, drains, affected } as unknown as Json,
+    data: { status, problems, notes, survives, partitions, missingBytes, lost, drains, affected } as unknown as Json,
     names: () => [status],
-    table: () => `${headOf(cluster)}${affected.length === 0 ? '' : `\n${affectedText(cluster)}`}`,
+    table: () =>
+      `${headOf(cluster)}${survivalLines(survives)}${affected.length === 0 ? '' : `\n${affectedText(cluster)}`}`,
   })
   if (status === 'healthy') return
   const mayPass = !problems.some(({ code }) => code === 'RECORDS_LOST' || code === 'RECORDS_CORRUPT')
@@ -120,6 +124,23 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
   for (const { line } of problemLines(problems)) lines.push(`- ${printable(line)}`)
   for (const { message } of notes) lines.push(`note: ${printable(message)}`)
   return lines.map(line => `${line}\n`).join('')
+}
+
+/** Machines are named only where they survive less than nodes do. */
+export function survivalLines(survives: Survival | null): string {
+  const line = (what: string, tolerance: Tolerance | null) => {
+    if (tolerance === null) return ''
+    const { nodes, machines, racks } = tolerance
+    const counts = [
+      counted(nodes, 'node'),
+      ...(machines < nodes ? [counted(machines, 'machine')] : []),
+      ...(racks === null ? [] : [counted(racks, 'rack')]),
+    ]
+    return `${what} the loss of: ${counts.join(', ')}\n`
+  }
+  return survives === null
+    ? ''
+    : line('metadata survives', survives.metadata) + line('records survive', survives.records)
 }
 
 const movesNamedMax = 3

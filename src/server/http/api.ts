@@ -8,6 +8,7 @@ import { nearestName } from '../../config/nearest-name.ts'
 import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
 import type { SegmentFacts, Topic } from '../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
+import { survivalOf } from '../../engine/health/survival.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { loadOf, movesOf } from './balance.ts'
 import { type PageAsk, pageAsked, pageByName, pageByNumber, type Query } from './paging.ts'
@@ -282,6 +283,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
     viewCurrentCluster(engine(), () => see().topics(), affectedMax),
     see().queueNotes(),
   ])
+  const survives = await survivalOf(engine().node)
   const { status, controller, nodes, partitions, missingBytes, problems, notes, affected, lost } = view
   const { nodeId: self, clusterId } = engine()
   const balance = engine().node.load.status
@@ -330,6 +332,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
     ),
     partitions,
     missingBytes,
+    survives,
     problems,
     notes: [...notes, ...ofQueues],
     drains: view.drains.map(({ nodeId, isRemovable, ...drain }) => ({

@@ -134,6 +134,8 @@ const node = object({
 
 const nodeState = oneOf(['active', 'draining', 'lost'])
 
+const tolerance = object({ nodes: integer(), machines: integer(), racks: nullable(integer()) })
+
 const cluster = object({
   clusterId: string(),
   status: oneOf(['healthy', 'degraded', 'failing']),
@@ -163,6 +165,7 @@ const cluster = object({
     tooFewInSync: integer(),
   }),
   missingBytes: integer(),
+  survives: object({ metadata: tolerance, records: nullable(tolerance) }),
   problems: array(finding),
   notes: array(finding),
   drains: array(

@@ -1,0 +1,102 @@
+/**
+ * How many more nodes, machines or racks the cluster can lose at once, whichever they are. The metadata survives while a majority of
+ * its voters runs. The records survive while each one that was acknowledged with acks=all is on a running node or in the object store.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { isStored, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
+import { type Metadata, machineOf } from '../../cluster/metadata.ts'
+import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
+import { inTurns, StepMeter, type Steps } from '../../io/steps.ts'
+import type { Node } from '../../node/node.ts'
+import { majorityOf } from '../../raft/membership.ts'
+
+export interface Tolerance {
+  readonly nodes: number
+  readonly machines: number
+  /** Null where no node names its rack. */
+  readonly racks: number | null
+}
+
+export interface Survival {
+  readonly metadata: Tolerance
+  /** Of the weakest segment. Null where no record depends on a node's disk. */
+  readonly records: Tolerance | null
+}
+
+/** The loss of any `fatal` of these nodes is one too many. */
+interface Exposure {
+  readonly nodeIds: readonly NodeId[]
+  readonly fatal: number
+}
+
+type Disk = Pick<Replica, 'nodeId' | 'diskId'>
+type Running = (disks: readonly Disk[]) => NodeId[]
+
+export async function survivalOf(
+  node: Pick<Node, 'metadata' | 'raft' | 'leader' | 'isLive' | 'ports'>,
+): Promise<Survival> {
+  const { metadata } = node
+  const isRunning = ({ nodeId, diskId }: Disk) => node.isLive(nodeId) && metadata.nodes.get(nodeId)?.diskId === diskId
+  const running: Running = disks => disks.filter(isRunning).map(({ nodeId }) => nodeId)
+  const ofRecords = await inTurns(node.ports.clock, exposuresOfRecords(metadata, running))
+  const { membership } = node.raft
+  const voters = node.leader === null ? [] : running(membership.filter(({ role }) => role === 'voter'))
+  return {
+    metadata: toleranceOf(metadata, [{ nodeIds: voters, fatal: voters.length - majorityOf(membership) + 1 }]),
+    records: ofRecords.length === 0 ? null : toleranceOf(metadata, ofRecords),
+  }
+}
+
+/** Without repetitions. */
+function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Exposure[]> {
+  const meter = new StepMeter()
+  const found = new Map<string, Exposure>()
+  const add = (nodeIds: NodeId[], fatal: number) => found.set(`${fatal} of ${nodeIds.sort()}`, { nodeIds, fatal })
+  for (const { isDeleting, partitions } of [...topics.values()]) {
+    for (const partition of isDeleting ? [] : partitions) {
+      const open = unsealed(partition)
+      if (open !== null && !isStored(open)) {
+        const nodeIds = running(open.replicas)
+        // The newest record may be on any quorum of the replicas, including those that are down.
+        add(nodeIds, open.ackQuorum - (open.replicas.length - nodeIds.length))
+      }
+      for (const { replicas, complete } of retainedKinds(partition)) {
+        const nodeIds = running(replicas.filter(({ nodeId }) => complete?.includes(nodeId)))
+        add(nodeIds, nodeIds.length)
+      }
+      if (meter.isFullWith(1 + partition.chain.length)) yield
+    }
+  }
+  return [...found.values()]
+}
+
+/** Sealed segments that stand for all whose records are only on disks. */
+function retainedKinds(partition: Partition): Segment[] {
+  const sealed = groupsOf(partition)?.groups.map(({ first }) => first) ?? partition.chain.filter(needsReplicas)
+  return sealed.filter(({ end }) => (end as number) > partition.logStartOffset)
+}
+
+function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Tolerance {
+  const machines = new Map([...nodes].map(([nodeId, node]) => [nodeId, machineOf(node, nodes.values())]))
+  const least = (domainOf: (nodeId: NodeId) => string | null) =>
+    exposures.reduce((count, one) => Math.min(count, domainsSurvived(one, domainOf)), Number.POSITIVE_INFINITY)
+  const hasRacks = [...nodes.values()].some(({ rack }) => rack !== '')
+  return {
+    nodes: least(String),
+    machines: least(nodeId => machines.get(nodeId) ?? null),
+    racks: hasRacks ? least(nodeId => nodes.get(nodeId)?.rack || null) : null,
+  }
+}
+
+/** The largest domains fail first. A node whose domain is not known may be in the first of them. */
+function domainsSurvived({ nodeIds, fatal }: Exposure, domainOf: (nodeId: NodeId) => string | null): number {
+  const domains = Map.groupBy(nodeIds, domainOf)
+  let lost = domains.get(null)?.length ?? 0
+  domains.delete(null)
+  let survived = 0
+  for (const { length } of [...domains.values()].sort((a, b) => b.length - a.length)) {
+    lost += length
+    if (lost < fatal) survived++
+  }
+  return survived
+}
