@@ -43,7 +43,7 @@ import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './lo
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { rollOneCopy } from './one-copy.ts'
-import { done, type Outcome, type Refused, refused } from './outcome.ts'
+import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
 import { rewriteSealed } from './rewrites.ts'
@@ -333,7 +333,7 @@ export class Metadata {
   /** It may have been applied, and its outcome forgotten since: then nobody knows any more. */
   #whyTooOld(seen: number): Refused | null {
     const isTooOld = seen >= 0 && this.applied - seen > rememberedOutcomesMax
-    return isTooOld ? refused('STALE', 'the request is too old') : null
+    return isTooOld ? tooOld : null
   }
 
   #remember(requestId: TopicId, outcome: Outcome): Outcome {

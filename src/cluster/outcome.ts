@@ -26,3 +26,7 @@ export type Refusal =
 
 export const done = (value = 0): Done => ({ ok: true, value })
 export const refused = (error: Refusal, message: string): Refused => ({ ok: false, error, message })
+
+/** So many commands came between a request and its turn that the metadata cannot tell whether it has applied it before. */
+export const tooOld = refused('STALE', 'the request is too old')
+export const isTooOld = (outcome: Outcome): boolean => !outcome.ok && outcome.message === tooOld.message

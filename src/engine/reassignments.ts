@@ -110,6 +110,8 @@ export function kafkaError(outcome: Extract<Outcome, { ok: false }>): Exclude<Ka
       return 'TOPIC_ALREADY_EXISTS'
     case 'UNKNOWN':
       return 'UNKNOWN_TOPIC_OR_PARTITION'
+    case 'STALE':
+      return 'REQUEST_TIMED_OUT'
     default:
       return 'INVALID_REQUEST'
   }

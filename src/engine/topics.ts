@@ -31,6 +31,9 @@ export interface TopicAdminParts extends ReplicaMovesParts {
   readonly whyNotStored: () => Promise<string | null>
 }
 
+/** Of one new topic; then the client is told to try again. */
+const placementsMax = 5
+
 export class TopicAdmin {
   readonly #parts: TopicAdminParts
 
@@ -45,17 +48,21 @@ export class TopicAdmin {
     const replication = this.#replication(spec.replicationFactor, spec)
     const unfit = replication.flush === 'store' ? await this.#parts.whyNotStored() : null
     if (unfit !== null) return { error: 'INVALID_CONFIG', message: notStoredText(unfit) }
-    const outcome = await this.#parts.propose({
-      do: 'createTopic',
-      topicId,
-      name: spec.name,
-      partitions,
-      configs: listOf(spec.configs),
-      replication,
-      placements: placeTopic(this.#view, { topicId, partitions, replication, assignments }),
-      nowMs: this.#parts.clock.nowMs(),
-      assignments: assignments.map((nodes, partition) => ({ partition, nodes })),
-    })
+    const propose = () =>
+      this.#parts.propose({
+        do: 'createTopic',
+        topicId,
+        name: spec.name,
+        partitions,
+        configs: listOf(spec.configs),
+        replication,
+        placements: placeTopic(this.#view, { topicId, partitions, replication, assignments }),
+        nowMs: this.#parts.clock.nowMs(),
+        assignments: assignments.map((nodes, partition) => ({ partition, nodes })),
+      })
+    let outcome = await propose()
+    // A node of the placement has restarted or left meanwhile.
+    for (let left = placementsMax; --left > 0 && !outcome.ok && outcome.error === 'STALE'; ) outcome = await propose()
     if (!outcome.ok) return { error: kafkaError(outcome), message: outcome.message }
     const topic = this.#parts.topics.byId(topicId)
     return topic === undefined

@@ -7,7 +7,7 @@ import type { Chain } from '../chain/core.ts'
 import type { ChainCommand, ProposalOutcome } from '../chain/events.ts'
 import { type Command, encodeCommand, fromChain } from '../cluster/commands.ts'
 import { randomId } from '../cluster/identity.ts'
-import type { Outcome } from '../cluster/outcome.ts'
+import { isTooOld, type Outcome } from '../cluster/outcome.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import { type Request, type RequestFailure, Requests } from './requests.ts'
@@ -34,6 +34,8 @@ export class Proposals {
   readonly #logged = new Set<TopicId>()
   readonly #ofChain = new Map<number, ChainRequest>()
   #sweepAt = chainRequestsMax
+  /** Snapshots that have taken the place of entries which this node never saw. */
+  #snapshots = 0
 
   constructor(node: NodeView, raft: RaftDriver) {
     this.#node = node
@@ -50,9 +52,20 @@ export class Proposals {
     return randomId(this.#node.ports.random)
   }
 
-  /** For the rest of the program: `onEnd` is called when the command is applied here, or will not be in time. */
+  /**
+   * For the rest of the program: `onEnd` is called when the command is applied here, or will not be in time.
+   *
+   * It never hears "too old", which says nothing about the command. A node that has applied every entry since it asked knows that the
+   * command was not among them, and that all repetitions will be refused too: so it asks anew. After a snapshot it does not know.
+   */
   propose(command: Command, timeoutMs: number, onEnd: Request['onEnd'], id = this.newId()): void {
-    this.ask({ id, command, seen: this.#node.metadata.applied, answeredBy: 'log', timeoutMs, onEnd })
+    const [deadlineMs, snapshots] = [this.#nowMs + timeoutMs, this.#snapshots]
+    const onResult: Request['onEnd'] = result => {
+      if (typeof result === 'string' || !isTooOld(result)) onEnd(result)
+      else if (snapshots !== this.#snapshots || this.#nowMs >= deadlineMs) onEnd('TIMED_OUT')
+      else this.propose(command, deadlineMs - this.#nowMs, onEnd, successorOf(id))
+    }
+    this.ask({ id, command, seen: this.#node.metadata.applied, answeredBy: 'log', timeoutMs, onEnd: onResult })
   }
 
   /** What the leader wants to have said; it looks again at what came of it, and asks anew. */
@@ -127,6 +140,7 @@ export class Proposals {
   }
 
   restored(): void {
+    this.#snapshots++
     this.#requests.restored(this.#node.metadata.outcomes)
   }
 
@@ -172,6 +186,12 @@ export class Proposals {
     for (const proposal of this.#ofChain.keys()) if (!waiting.has(proposal)) this.#ofChain.delete(proposal)
     this.#sweepAt = Math.max(chainRequestsMax, 2 * this.#ofChain.size)
   }
+}
+
+/** Not random: nodes that ask under one id must ask anew under one id. */
+function successorOf(id: TopicId): TopicId {
+  const head = (Number.parseInt(id.slice(0, 4), 16) + 1) % 0x10000
+  return `${head.toString(16).padStart(4, '0')}${id.slice(4)}` as TopicId
 }
 
 function toChain(result: Outcome | RequestFailure): ProposalOutcome {
