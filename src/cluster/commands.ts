@@ -86,6 +86,9 @@ export const queues = 12
 export const forwarding = 13
 /** Replicas that a disk brings back when it rejoins. */
 export const rejoins = 13
+/** A drain may leave fewer nodes than an internal topic has replicas: the controller then lowers its replication factor. */
+export const shrinking = 13
+export const offsetsTopicName = '__consumer_offsets'
 /** No transaction begins before this topic is there. */
 export const transactionTopicName = '__transaction_state'
 /** The highest level of which this program knows every command. */

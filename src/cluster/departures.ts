@@ -10,7 +10,7 @@ import type { NodeId } from '../base/ids.ts'
 import { isStored, needsNoReplica, type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
 import { withArrival } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
-import type { CommandOf } from './commands.ts'
+import { type CommandOf, offsetsTopicName, shrinking, transactionTopicName } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
 import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
 import { recoverPartition } from './losses.ts'
@@ -35,8 +35,12 @@ export function setNodeState(metadata: Metadata, change: Change): Outcome {
   return done()
 }
 
-/** Null if the command would be applied. A proposer asks first, so that a refusal does not raise the feature level. */
-export function whyNotState(metadata: Metadata, { nodeId, state, acceptsDataLoss }: Change): Refused | null {
+/** Null if the command would be applied. A proposer asks first, so that a refusal does not raise the feature level to `level`. */
+export function whyNotState(
+  metadata: Metadata,
+  { nodeId, state, acceptsDataLoss }: Change,
+  level = metadata.featureLevel,
+): Refused | null {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) {
     return refused('UNKNOWN', hasLeft(metadata, nodeId) ? `node ${nodeId} was removed` : `there is no node ${nodeId}`)
@@ -45,7 +49,7 @@ export function whyNotState(metadata: Metadata, { nodeId, state, acceptsDataLoss
     case 'active':
     case 'draining':
       if (node.state === 'lost') return refused('INVALID', `node ${nodeId} is lost: remove it, or start a replacement`)
-      return state === node.state || state === 'active' ? null : whyTooFew(metadata, nodeId)
+      return state === node.state || state === 'active' ? null : whyTooFew(metadata, nodeId, level)
     case 'lost':
       if (node.isUp) return refused('INVALID', `node ${nodeId} is up: drain it, or stop it first`)
       return acceptsDataLoss === true ? null : whyNotExpendable(metadata, nodeId)
@@ -69,7 +73,9 @@ export const hasLeft = ({ departedNodes }: Metadata, nodeId: NodeId): boolean =>
 /** Rises when `cluster recover` gives up disks, and not when an operator removes a node. */
 export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: Metadata): number => lostDisks.size - retiredDisks
 
-function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId): Refused | null {
+export const lowerFactorAdvice = 'add a node, or lower the replication factor'
+
+function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): Refused | null {
   const others = [...nodes].filter(([other]) => other !== nodeId).map(([, node]) => node)
   const leaving = [...nodes].filter(([, { state }]) => state === 'draining').map(([other]) => other)
   const without = `without node ${nodeId}${leaving.map(other => ` and draining node ${other}`).join('')}`
@@ -79,11 +85,14 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId): Refused | null 
   const names = [...topics.values()]
     .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(one => nodesNeeded(one) > left))
     .map(({ name }) => name)
+    .filter(name => level < shrinking || (name !== offsetsTopicName && name !== transactionTopicName))
     .sort()
   if (names.length === 0) return null
   const nodesLeft = left === 1 ? '1 node is' : `${left} nodes are`
-  const todo = 'add a node, or lower the replication factor'
-  return refused('INVALID', `${without} only ${nodesLeft} left for the replicas of ${someOf(names)}; ${todo}`)
+  return refused(
+    'INVALID',
+    `${without} only ${nodesLeft} left for the replicas of ${someOf(names)}; ${lowerFactorAdvice}`,
+  )
 }
 
 /** The replication factor of a stored topic holds only for segments from before it became one. */
@@ -100,7 +109,7 @@ function whyNotExpendable(metadata: Metadata, nodeId: NodeId): Refused | null {
   return refused('INVALID', `only node ${nodeId} has ${someOf(ranges.map(text))}; --accept-data-loss gives them up`)
 }
 
-const someOf = (items: readonly string[]) =>
+export const someOf = (items: readonly string[]) =>
   `${items.slice(0, namedMax).join(', ')}${items.length > namedMax ? ` and ${items.length - namedMax} more` : ''}`
 
 /** Its disk never takes part again, whatever it holds. */

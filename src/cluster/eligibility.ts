@@ -20,6 +20,10 @@ export const hasStorageRole = (node: Pick<Node, 'role'> | undefined): boolean =>
 export const storageNodeIds = (nodes: ReadonlyMap<NodeId, Pick<Node, 'role'>>): NodeId[] =>
   [...nodes.keys()].filter(nodeId => hasStorageRole(nodes.get(nodeId)))
 
+/** The most replicas that the cluster gives a topic by itself. More would hold up a drain. A state that is left out is `active`. */
+export const stayingStorageCount = (nodes: readonly Partial<Pick<Node, 'state' | 'role'>>[]): number =>
+  Math.max(1, nodes.filter(node => hasStorageRole(node) && (node.state ?? 'active') === 'active').length)
+
 /** May become the writer of a segment, and so a leader or a coordinator for clients. */
 export const mayWrite = (node: Known): boolean => isActive(node) && hasBrokerRole(node)
 

@@ -1,10 +1,10 @@
 /** What a topic may be called. Kafka's rules: names become file names and metric names. */
-import { transactionTopicName } from '../cluster/commands.ts'
+import { offsetsTopicName, transactionTopicName } from '../cluster/commands.ts'
 
 export const topicNameLengthMax = 249
 
 /** Kafka's own topics that brokers make as topics of their own: clients read them, and neither write nor delete them. */
-const internalNames: ReadonlySet<string> = new Set(['__consumer_offsets', transactionTopicName])
+const internalNames: ReadonlySet<string> = new Set([offsetsTopicName, transactionTopicName])
 
 /** Those and others that tools would take for state of groups and transactions: nobody makes them by hand. */
 const reservedNames: ReadonlySet<string> = new Set(['__cluster_metadata', '__share_group_state', ...internalNames])
@@ -37,4 +37,4 @@ export function canCollide(name: string): boolean {
   return name.includes('.') || name.includes('_')
 }
 
-export const offsetsTopicName = '__consumer_offsets'
+export { offsetsTopicName }

@@ -356,6 +356,7 @@ export class Engine implements Storage, AsyncDisposable {
             if (this.#topics.hasNewDefaults) this.#follow(null)
             this.onApplied()
             this.diskless?.changed()
+            if (this.#nodeList.haveStatesChanged(this.node.metadata.nodes)) this.#tellListeners()
             this.#news.update(this.node)
           },
           onLeader: () => {

@@ -7,6 +7,15 @@ export class NodeList {
   /** The metadata replaces a record when its node changes. */
   #records: ReadonlyMap<NodeId, Node> = new Map()
   #list: readonly ClusterNode[] = []
+  #leaving = ''
+
+  /** Whether a node has begun or ceased to leave since the last call. */
+  haveStatesChanged(records: ReadonlyMap<NodeId, Node>): boolean {
+    const before = this.#leaving
+    this.#leaving = ''
+    for (const [nodeId, { state }] of records) if (state !== 'active') this.#leaving += `${nodeId} ${state},`
+    return this.#leaving !== before
+  }
 
   of(records: ReadonlyMap<NodeId, Node>): readonly ClusterNode[] {
     if (
@@ -17,8 +26,18 @@ export class NodeList {
     this.#records = new Map(records)
     this.#list = [...records]
       .sort(([a], [b]) => a - b)
-      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses, featureLevel }]) => {
-        return { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, role, addresses, featureLevel }
+      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses, featureLevel, state }]) => {
+        const node = {
+          nodeId,
+          isUp,
+          diskId,
+          incarnation,
+          rack: rack === '' ? null : rack,
+          role,
+          addresses,
+          featureLevel,
+        }
+        return state === 'active' ? node : { ...node, state }
       })
     return this.#list
   }

@@ -17,7 +17,7 @@ import type {
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { assignmentProblem } from '../request/replica-placement.ts'
+import { assignmentProblem, fewReplicasProblem } from '../request/replica-placement.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedPartition = AlterPartitionReassignmentsRequest['topics'][number]['partitions'][number]
@@ -88,7 +88,7 @@ function outcomeAtOnce(
   mayChangeFactor: boolean,
 ): ChangeOutcome | null {
   const partition = topic?.partitions[partitionIndex]
-  if (partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: null }
+  if (topic === undefined || partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: null }
   if (replicas === null) {
     return partition.move === null ? { error: 'NO_REASSIGNMENT_IN_PROGRESS', message: null } : null
   }
@@ -99,6 +99,8 @@ function outcomeAtOnce(
     const message = `The replication factor would change from ${wanted.length} to ${replicas.length}.`
     return { error: 'INVALID_REPLICATION_FACTOR', message }
   }
+  const tooFew = replicas.length < wanted.length ? fewReplicasProblem(storage, topic.name, replicas.length) : null
+  if (tooFew !== null) return { error: 'INVALID_REPLICATION_FACTOR', message: tooFew }
   const isPresent = replicas.length === wanted.length && replicas.every((id, i) => id === wanted[i])
   return isPresent ? done : null
 }

@@ -8,7 +8,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { bool, int16, int32, message, nullableString, string } from '../../wire/messages/schema.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
-import { factorProblem } from '../request/replica-placement.ts'
+import { factorProblem, fewReplicasProblem } from '../request/replica-placement.ts'
 
 /** In place of a replication factor. */
 export const keepsFactor = -1
@@ -46,7 +46,7 @@ export const replicateTopicHandler = handler({
     const topic = storage.topicByName(name)
     if (topic === undefined) return refused('UNKNOWN_TOPIC_OR_PARTITION', 'there is no such topic')
     const isGiven = factor !== keepsFactor
-    const problem = isGiven ? factorProblem(storage, factor) : null
+    const problem = isGiven ? (factorProblem(storage, factor) ?? fewReplicasProblem(storage, name, factor)) : null
     if (problem !== null) return refused('INVALID_REPLICATION_FACTOR', problem)
     const counts = topic.partitions.flatMap(({ assignment = [] }) => (assignment.length > 0 ? [assignment.length] : []))
     const isNewFactor = isGiven && factor !== topic.replicationFactor

@@ -1,7 +1,8 @@
 /** How many replicas partitions get, and on which nodes: what clients ask for, held against the nodes that there are. */
 import type { NodeId } from '../../base/ids.ts'
-import { hasStorageRole } from '../../cluster/eligibility.ts'
+import { hasStorageRole, stayingStorageCount } from '../../cluster/eligibility.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
 import type { BrokerParts } from './context.ts'
 
@@ -12,12 +13,12 @@ const factorDefaultMax = 3
 export const storageNodeCount = (storage: Pick<Storage, 'nodes'>): number =>
   storage.nodes().filter(hasStorageRole).length
 
-/** Of topics made without one. Nodes that are down count: their copies follow when they are back. */
+/** Of topics made without one. Nodes that are down count: their copies follow when they are back. Draining ones do not. */
 export function replicationFactorDefault({ configs, storage }: Pick<BrokerParts, 'configs' | 'storage'>): number {
   const isSet = configs.given.has('default.replication.factor')
   return isSet
     ? configs.settings.replicationFactorDefault
-    : Math.min(factorDefaultMax, Math.max(1, storageNodeCount(storage)))
+    : Math.min(factorDefaultMax, stayingStorageCount(storage.nodes()))
 }
 
 /** Why there cannot be so many replicas, in Kafka's words; null when there can. */
@@ -28,6 +29,14 @@ export function factorProblem(storage: Storage, factor: number): string | null {
   const which = nodes === storage.nodes().length ? 'broker(s)' : 'node(s) with the storage role'
   const why = `The target replication factor of ${factor} cannot be reached because only ${nodes} ${which} are registered.`
   return `Unable to replicate the partition ${factor} time(s): ${why}`
+}
+
+/** Why an internal topic would not keep so few replicas; null when it would, and for other topics. */
+export function fewReplicasProblem(storage: Storage, name: string, replicationFactor: number): string | null {
+  const due = storage.health?.replicasDue({ name, replicationFactor }) ?? 0
+  if (due === 0) return null
+  const config = name === offsetsTopicName ? 'offsets.topic' : 'transaction.state.log'
+  return `The brokers keep ${due} replicas of ${name}, by ${config}.replication.factor. A drain lowers that automatically.`
 }
 
 /** What is wrong with the nodes that a partition shall lie on, to go on a sentence; null when nothing is. */

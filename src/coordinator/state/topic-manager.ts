@@ -6,7 +6,7 @@
  */
 
 import type { NodeId } from '../../base/ids.ts'
-import { hasStorageRole } from '../../cluster/eligibility.ts'
+import { stayingStorageCount } from '../../cluster/eligibility.ts'
 import { minInsyncConfig } from '../../config/min-insync.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
@@ -187,6 +187,7 @@ export class StateHome<P extends LoadedPart> {
     if (topic === undefined) return
     if (storage.nodes().length === 1) return this.#fitOneNode(topic)
     if (storage.quorum().leaderId !== storage.nodeId) return
+    if (await this.#shrink(topic)) return
     const factor = this.#bounded(this.#parts.replicationFactor)
     if (topic.replicationFactor < factor) {
       await storage.replicate(topic.id, factor)
@@ -199,6 +200,23 @@ export class StateHome<P extends LoadedPart> {
     if (!isLow || !hasCopies) return
     const configs = new Map(topic.configs).set(minInsyncConfig, String(minInsync))
     await storage.configureTopic(topic.id, topic.version, configs)
+  }
+
+  /**
+   * One step towards no more replicas than the nodes that a drain leaves; false where there is none to take. Only a drain lowers them:
+   * after a loss or a restore, the missing nodes are expected back.
+   */
+  async #shrink({ id, version, configs, settings, replicationFactor, partitions }: Topic): Promise<boolean> {
+    const { storage, minInsyncReplicas } = this.#parts
+    if (!storage.nodes().some(({ state }) => state === 'draining')) return false
+    const left = stayingStorageCount(storage.nodes())
+    // This goes first, or writes would be refused in between.
+    if (minInsyncReplicas !== null && settings.isMinInsyncSet && settings.minInsyncReplicas > left) {
+      await storage.configureTopic(id, version, new Map(configs).set(minInsyncConfig, String(left)))
+    } else if (replicationFactor > left) await storage.replicate(id, left)
+    else if (partitions.some(({ assignment = [] }) => assignment.length > left)) await storage.unassign?.(id)
+    else return false
+    return true
   }
 
   /** A cluster that is restored from its store has one node, on which the min.insync.replicas of several would refuse every write. */
@@ -216,7 +234,7 @@ export class StateHome<P extends LoadedPart> {
   }
 
   #bounded(replicas: number): number {
-    return Math.min(replicas, Math.max(1, this.#parts.storage.nodes().filter(hasStorageRole).length))
+    return Math.min(replicas, stayingStorageCount(this.#parts.storage.nodes()))
   }
 
   async #patiently(loading: Promise<string>): Promise<void> {

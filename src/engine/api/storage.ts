@@ -23,7 +23,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
 import type { ClusterProblem, Findings } from './cluster-findings.ts'
-import type { DepartureService } from './departures.ts'
+import type { DepartureService, Drain } from './departures.ts'
 import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
 import type {
@@ -134,7 +134,7 @@ export interface Health {
   /** An internal topic gets so many replicas as soon as there are nodes for them. Until it has, the cluster is not healthy. */
   expectReplicas(topicName: string, replicas: number): void
   /** The replication factor that a topic is about to be given; 0 where it has what it should. */
-  replicasDue(topic: Topic): number
+  replicasDue(topic: Pick<Topic, 'name' | 'replicationFactor'>): number
   /** About the members of the cluster. */
   findings(): Findings
   /** The corrupt replicas of this node. */
@@ -232,6 +232,8 @@ export interface ClusterNode {
   readonly featureLevel?: number
   /** Left out for both. */
   readonly role?: NodeRole
+  /** Left out for a node that stays. */
+  readonly state?: Drain['state']
   /**
    * Where its listeners are reached, as it registered them. Empty for a node that never had peers: its clients are told the
    * address by which they came.

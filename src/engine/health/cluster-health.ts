@@ -6,7 +6,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { type Command, repairs } from '../../cluster/commands.ts'
 import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
-import { storageNodeIds } from '../../cluster/eligibility.ts'
+import { stayingStorageCount } from '../../cluster/eligibility.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import { inTurns } from '../../io/steps.ts'
@@ -63,7 +63,7 @@ export class ClusterHealth implements Health {
   constructor(parts: ClusterHealthParts) {
     this.#parts = parts
     this.#logs = new Debounce(parts.clock, logDelayMs, () => void this.#look())
-    this.departures = new Departures(parts.clock, parts.node)
+    this.departures = new Departures(parts.clock, parts.node, () => parts.storage.topics())
     this.census = new ReplicaCensus(parts.clock, parts.node)
   }
 
@@ -87,8 +87,9 @@ export class ClusterHealth implements Health {
     this.#expected.set(topicName, replicas)
   }
 
-  replicasDue({ name, replicationFactor }: Topic): number {
-    const due = Math.min(this.#expected.get(name) ?? 0, storageNodeIds(this.#parts.node().metadata.nodes).length)
+  replicasDue({ name, replicationFactor }: Pick<Topic, 'name' | 'replicationFactor'>): number {
+    const expected = this.#expected.get(name)
+    const due = expected === undefined ? 0 : Math.min(expected, stayingStorageCount(this.#parts.storage.nodes()))
     return due > replicationFactor ? due : 0
   }
 

@@ -3,9 +3,10 @@
  * controller does the work of a drain. A request that is cut short leaves the node in a state from which it can be repeated.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { type CommandOf, elastic } from '../../cluster/commands.ts'
-import { hasLeft, whyNotState } from '../../cluster/departures.ts'
-import type { Refused } from '../../cluster/outcome.ts'
+import { type CommandOf, elastic, shrinking, transactionTopicName } from '../../cluster/commands.ts'
+import { hasLeft, lowerFactorAdvice, someOf, whyNotState } from '../../cluster/departures.ts'
+import { mayStore } from '../../cluster/eligibility.ts'
+import { type Refused, refused } from '../../cluster/outcome.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { nodesText } from '../api/cluster-findings.ts'
@@ -18,6 +19,7 @@ import {
 } from '../api/departures.ts'
 import { isUndecided } from '../api/faults.ts'
 import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import type { Topic } from '../api/storage.ts'
 import { drainOf } from './drain-progress.ts'
 
 /** A removal waits so long for rolls and for the quorum, which take moments. It does not wait for copies. */
@@ -32,9 +34,11 @@ const failed = (error: DepartureResult['error'], message: string) => ({ error, m
 export class Departures implements DepartureService {
   readonly #clock: Clock
   readonly #node: () => Node
+  readonly #topics: () => readonly Topic[]
   #kept: { readonly applied: number; readonly untilMs: number; readonly drains: readonly Drain[] } | null = null
 
-  constructor(clock: Clock, node: () => Node) {
+  constructor(clock: Clock, node: () => Node, topics: () => readonly Topic[]) {
+    this.#topics = topics
     this.#clock = clock
     this.#node = node
   }
@@ -104,21 +108,53 @@ export class Departures implements DepartureService {
     const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
     const isSo = () => this.stateOf(change.nodeId) === change.state
     if (isSo()) return unchanged
-    const refusal = whyNotState(node.metadata, command) ?? (await this.#raiseLevel(change.state === 'lost'))
+    // The higher level rules out a downgrade, so it is raised only for a drain that needs it.
+    const level = whyNotState(node.metadata, command) === null ? elastic : shrinking
+    const refusal = this.#whyNot(command, level) ?? (await this.#raiseLevel(level, change.state === 'lost'))
     const outcome = refusal ?? (await node.propose(command))
     if (outcome.ok) return { ...unchanged, isChanged: true }
     if (isSo()) return unchanged
     return failed(outcome.error === 'UNKNOWN' ? 'BROKER_ID_NOT_REGISTERED' : 'INVALID_REQUEST', outcome.message)
   }
 
+  /**
+   * The metadata's refusal, with the command that removes its cause. Where min.insync.replicas is in the way too, that is named first:
+   * a replication factor below it would refuse every write with acks=all.
+   */
+  #whyNot(command: CommandOf<'setNodeState'>, level: number): Refused | null {
+    const { metadata } = this.#node()
+    const refusal = whyNotState(metadata, command, Math.max(level, metadata.featureLevel))
+    const isAboutFactors = refusal?.message.endsWith(lowerFactorAdvice) ?? command.state === 'draining'
+    if (!isAboutFactors) return refusal
+    const left = [...metadata.nodes].filter(([nodeId, one]) => nodeId !== command.nodeId && mayStore(one)).length
+    const strict = this.#topics().filter(topic => needsMoreInSync(topic, left))
+    if (strict.length === 0) {
+      return (
+        refusal && { ...refusal, message: `${refusal.message}: tidelog topic config NAME --replication-factor ${left}` }
+      )
+    }
+    const names = someOf(strict.map(({ name }) => name).sort())
+    const todo = `add a node, or lower it: tidelog topic config NAME --add-config min.insync.replicas=${left}`
+    return refused(
+      'INVALID',
+      `without node ${command.nodeId} too few nodes are left for the min.insync.replicas of ${names}; ${todo}`,
+    )
+  }
+
   /** A dead node cannot be upgraded, so its removal passes over the nodes that are down. */
-  async #raiseLevel(passesOverDown: boolean): Promise<Refused | null> {
+  async #raiseLevel(level: number, passesOverDown: boolean): Promise<Refused | null> {
     const node = this.#node()
-    const old = outdatedNodes(node.metadata, elastic).filter(
+    const old = outdatedNodes(node.metadata, level).filter(
       nodeId => !passesOverDown || node.metadata.nodes.get(nodeId)?.isUp === true,
     )
-    if (old.length === 0) return raiseLevelPastDownNodes(node, elastic)
+    if (old.length === 0) return raiseLevelPastDownNodes(node, level)
     const message = `${nodesText(old)} ${old.length === 1 ? 'runs' : 'run'} an earlier release: upgrade all nodes first`
     return { ok: false, error: 'FEATURE', message }
   }
+}
+
+/** The transaction log's min.insync.replicas follows the number of nodes, like its replication factor. */
+function needsMoreInSync({ name, settings, replicationFactor }: Topic, nodes: number): boolean {
+  if (name === transactionTopicName || settings.flush === 'store' || !settings.isMinInsyncSet) return false
+  return nodes < settings.minInsyncReplicas && settings.minInsyncReplicas <= replicationFactor
 }

@@ -4,6 +4,7 @@ import { fenceQuorumOf, isStored, type Replica } from '../../chain/segment.ts'
 import { replicaThrottle } from '../../cluster/broker-configs.ts'
 import { mayStore } from '../../cluster/eligibility.ts'
 import { type Holdings, holdingsOf, neededCount, type Pending } from '../../cluster/holdings.ts'
+import { isInternalTopic } from '../../config/topic-names.ts'
 import type { Node } from '../../node/node.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import type { Drain, Obstacle } from '../api/departures.ts'
@@ -67,7 +68,12 @@ function whyNotRolled(
 function whyNotCopied(node: Observer, pending: Pending, leaving: NodeId, staying: readonly NodeId[]): Cause | null {
   const { partition, segment, holders, wanted } = pending
   const { metadata } = node
-  if (staying.length < wanted) return ['TOO_FEW_NODES', 'fewer active nodes are left than topics have replicas']
+  if (staying.length < wanted) {
+    // The controller is about to lower the replication factor of an internal topic.
+    return isInternalTopic(pending.topic)
+      ? null
+      : ['TOO_FEW_NODES', 'fewer active nodes are left than topics have replicas']
+  }
   const sources = segment.replicas.filter(one => segment.complete?.includes(one.nodeId) && isThere(node, one))
   if (sources.length === 0) return ['NO_SOURCE', 'no running node has a complete replica of some segments']
   const assigned = metadata.partition(partition)?.assignment.filter(id => !holders.includes(id) && isUp(node, id)) ?? []
