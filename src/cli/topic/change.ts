@@ -14,9 +14,18 @@ interface CreateFlags extends BrokerFlags {
   readonly ifNotExists?: boolean
 }
 
+/** A request that took so long has timed out and was repeated: the repetition then meets what the first one did. */
+const timedOutMsMin = 5000
+
 export async function createTopic(name: string, flags: CreateFlags): Promise<void> {
   const { partitions = -1, replicationFactor = -1, config = [], ifNotExists = false } = flags
   await withCluster(flags.brokers, async cluster => {
+    // A user may be allowed to create a topic and not to describe it.
+    const wasMissing = await cluster.topics([name]).then(
+      ({ length }) => length === 0,
+      () => false,
+    )
+    const beganMs = performance.now()
     try {
       await cluster.admin.createTopics({
         topics: [name],
@@ -25,10 +34,10 @@ export async function createTopic(name: string, flags: CreateFlags): Promise<voi
         configs: config.map(([each, value]) => ({ name: each, value })),
       })
     } catch (error) {
-      if (!ifNotExists || kafkaErrorName(error) !== 'TOPIC_ALREADY_EXISTS') {
-        throw failureOf(error, `create topic ${name}`)
-      }
-      return note(`topic ${name} exists already; it was left as it is`)
+      const exists = kafkaErrorName(error) === 'TOPIC_ALREADY_EXISTS'
+      const isOwn = exists && wasMissing && performance.now() - beganMs >= timedOutMsMin
+      if (!exists || !(ifNotExists || isOwn)) throw failureOf(error, `create topic ${name}`)
+      if (!isOwn) return note(`topic ${name} exists already; it was left as it is`)
     }
     const topic = await cluster.createdTopic(name)
     note(`topic ${name} created with ${counted(topic.partitions.length, 'partition')}`)
@@ -148,7 +157,14 @@ export async function removeTopics(
     if (rows.length === 0) return note('there is nothing to delete')
     const what = rows.map(({ name }) => name).join(', ')
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${what}`)
-    await attempt(`delete ${what}`, () => cluster.admin.deleteTopics({ topics: rows.map(({ name }) => name) }))
+    const found = rows.map(({ name }) => name)
+    await attempt(`delete ${what}`, () =>
+      cluster.admin.deleteTopics({ topics: found }).catch(async error => {
+        // The repetition of a request that timed out finds the topics gone.
+        if (kafkaErrorName(error) !== 'UNKNOWN_TOPIC_OR_PARTITION' || (await cluster.topics(found)).length > 0)
+          throw error
+      }),
+    )
     note(`deleted ${what}`)
   })
 }
