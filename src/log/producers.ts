@@ -221,6 +221,12 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   )
 }
 
+/** Whether the log lacks this batch and an earlier one of its epoch. A batch that is out of order otherwise may be an old one again. */
+export function isAheadOf(state: ProducerState, { producerEpoch, baseSequence }: Sequenced): boolean {
+  const known = state.epoch === producerEpoch ? newestBatch(state) : undefined
+  return known === undefined || isLaterSequence(baseSequence, known.lastSequence)
+}
+
 /** Half of all sequences count as later ones, since they start over. */
 export function isLaterSequence(sequence: number, than: number): boolean {
   return sequenceAfter(sequence, sequenceCount - than - 1) < sequenceCount / 2

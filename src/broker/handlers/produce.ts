@@ -306,7 +306,9 @@ function answerPartition({ index, outcome }: Appended): PartitionAnswer {
   }
   const { error, message } = outcome
   const recordErrors = 'recordErrors' in outcome ? outcome.recordErrors : undefined
-  return { index, errorCode: kafkaErrors[error], baseOffset: -1, recordErrors, errorMessage: message }
+  // Without a log start offset, Java's producer repeats the batch as it is.
+  const logStartOffset = error === 'UNKNOWN_PRODUCER_ID' ? 0 : -1
+  return { index, errorCode: kafkaErrors[error], baseOffset: -1, logStartOffset, recordErrors, errorMessage: message }
 }
 
 function closeOnError(topics: readonly TopicAppends[]): null {

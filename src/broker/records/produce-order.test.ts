@@ -1,9 +1,10 @@
 /** How long a fence stands for a producer without sequence numbers. `test/produce-order.test.ts` has real sockets. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { behindGap } from '../../engine/api/sequence-gap.ts'
 import type { Refused } from '../../engine/api/storage.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
-import type { BatchHeader } from '../../wire/record-batch.ts'
+import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import type { ConnectionContext } from '../request/context.ts'
 import { ProduceOrder } from './produce-order.ts'
 
@@ -88,5 +89,26 @@ describe('on a connection that never pauses', () => {
     assert.equal(send(2).isRefused, true)
     await clock.run(600)
     assert.equal(send(3).isRefused, false)
+  })
+})
+
+describe('a batch that is out of order', () => {
+  const errorsOf = (sequences: readonly number[], refusal: Refused, attributes = 0) => {
+    const order = new ProduceOrder(1, {}, new ManualClock())
+    return sequences.map(baseSequence => {
+      const place = order.place(order.begin(), 't', 0)
+      order.arrive(place, { producerId: 1, producerEpoch: 0, baseSequence, attributes } as BatchHeader, null)
+      return order.outcomeOf(place, refusal).error
+    })
+  }
+  const { error } = behindGap
+
+  it('gets UNKNOWN_PRODUCER_ID the third time in a row', () => {
+    assert.deepEqual(errorsOf([7, 8, 7, 7, 7], behindGap), [error, error, error, error, 'UNKNOWN_PRODUCER_ID'])
+  })
+
+  it('never does if it may be in the log, or belongs to a transaction', () => {
+    assert.deepEqual(errorsOf([7, 7, 7], { error, message: 'an old one' }), [error, error, error])
+    assert.deepEqual(errorsOf([7, 7, 7], behindGap, transactionalBit), [error, error, error])
   })
 })

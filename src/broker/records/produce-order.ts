@@ -7,11 +7,12 @@
  * was still in the socket. So it holds the response back until the client has paused: what comes after that was sent after the error.
  */
 import { NewestMap } from '../../base/newest-map.ts'
+import { isBehindGap } from '../../engine/api/sequence-gap.ts'
 import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { BatchHeader } from '../../wire/record-batch.ts'
+import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import { ProducerPace } from './producer-pace.ts'
 
 /** Errors after which a client sends the same batch again, and which are not about its content. */
@@ -43,6 +44,13 @@ const reportedMsMax = 2000
 const sequenceMsMax = 30_000
 /** Of each kind, for one connection. Beyond it a refusal leaves no fence. */
 const fencesMax = 50_000
+
+/** A producer that sends the batch behind a gap so often in a row has given up the missing one. */
+const gapRefusalsMax = 3
+const gapForGood: Refused = {
+  error: 'UNKNOWN_PRODUCER_ID',
+  message: 'An earlier batch of this producer never arrived; continue with a new epoch.',
+}
 
 /** Covers the batches whose numbers are above `first` and up to `last`. */
 interface Fence {
@@ -117,6 +125,8 @@ export class ProduceOrder {
   readonly #unanswered = new Set<number>()
   readonly #plain = new Map<string, PlainFence>()
   readonly #sequenced = new NewestMap<string, SequenceFence>(fencesMax)
+  /** The latest batch of a producer and partition, if it was refused for a gap. */
+  readonly #gaps = new NewestMap<string, { readonly sequence: number; readonly count: number }>(fencesMax)
   #refusals = 0
   #isWatching = false
 
@@ -229,11 +239,28 @@ export class ProduceOrder {
     if (outcome.error === 'NONE') {
       if (isCovered && stands(fence) && isLaterSequence((place.header as BatchHeader).baseSequence, fence.sequence))
         fence.last = place.number
+      if (this.#gaps.size > 0) this.#gaps.delete(keyOf(place))
       return outcome
     }
     const refusal = isCovered && outcome.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? fence.refusal : outcome
     this.noteRefusal(place, refusal)
-    return refusal
+    return this.#isGapForGood(place, refusal) ? gapForGood : refusal
+  }
+
+  /**
+   * Java's producer overlooks the gap that a batch leaves when it expires during its first request. It then repeats the next batch until
+   * that expires too, for up to two minutes. After UNKNOWN_PRODUCER_ID it numbers its batches anew, which is safe: none is in the log.
+   */
+  #isGapForGood(place: BatchPlace, refusal: Refused): boolean {
+    const { header } = place
+    if (header === null || (header.attributes & transactionalBit) !== 0) return false
+    const key = keyOf(place)
+    const before = this.#gaps.get(key)
+    this.#gaps.delete(key)
+    if (!isBehindGap(refusal)) return false
+    const count = before?.sequence === header.baseSequence ? before.count + 1 : 1
+    this.#gaps.set(key, { sequence: header.baseSequence, count })
+    return count >= gapRefusalsMax
   }
 
   /** A request has its outcomes. Returns a promise if its response must wait. Only the oldest waits: responses go out in order. */

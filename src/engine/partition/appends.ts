@@ -5,9 +5,11 @@ import type { Offset } from '../../base/ids.ts'
 import type { ProduceError, ProduceResult } from '../../chain/events.ts'
 import { producerOf } from '../../chain/queries.ts'
 import { membersOf, unmetMinInsync } from '../../config/min-insync.ts'
+import { isAheadOf } from '../../log/producers.ts'
 import { NewPayload } from '../../node/stored-copies.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
+import { behindGap } from '../api/sequence-gap.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { Admittance } from '../diskless/journal-writer.ts'
 import { Admission, refuse, slowReplicas } from './admission.ts'
@@ -129,7 +131,7 @@ export class PartitionAppends {
       // Where the core knows the producer, it finds gaps by itself.
       const isKnown = node.chain !== null && producerOf(node.chain, this.#state.id, producerId)?.epoch === producerEpoch
       if (!isKnown) {
-        resolve(refuse('OUT_OF_ORDER_SEQUENCE_NUMBER', 'an earlier batch of this producer was refused'))
+        resolve(behindGap)
         return
       }
     }
@@ -188,10 +190,17 @@ export class PartitionAppends {
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
     if (result.ok) return this.#accepted(result.base, appendTimeMs)
     if (this.#state.isClosed) return gone
-    const refusal = refusalOf(result.error)
+    const isBehindGap = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && this.#isAhead(batch.header)
+    const refusal = isBehindGap ? behindGap : refusalOf(result.error)
     if (result.isDefinite && comesAgain(result.error)) return this.#admission.miss(batch, this.#unwritten(refusal))
     batch.place?.refused(refusal)
     return refusal
+  }
+
+  #isAhead(header: BatchHeader): boolean {
+    const { node, id } = this.#state
+    const known = node.chain === null ? null : producerOf(node.chain, id, header.producerId)
+    return known != null && isAheadOf(known, header)
   }
 }
 

@@ -11,6 +11,7 @@ import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
 import { idlePartitionMutants } from './idle-partitions.ts'
 import { joinMutants } from './joins.ts'
+import { lateRequestMutants } from './late-requests.ts'
 import { leavingMutants } from './leaving.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
@@ -286,6 +287,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...zoneMutants,
   ...forwardingMutants,
   ...leavingMutants,
+  ...lateRequestMutants,
   ...queueMutants,
   ...idlePartitionMutants,
 ]

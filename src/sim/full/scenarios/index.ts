@@ -3,11 +3,13 @@
 import { anyFault, crash, part, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
+import { busyMetadata } from './busy-metadata.ts'
 import { disklessScenarios } from './diskless.ts'
 import { forwardingScenarios } from './forwarding.ts'
 import { idlePartitions } from './idle-partitions.ts'
 import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
+import { longOutage } from './long-outage.ts'
 import { lossScenarios } from './losses.ts'
 import { operatorScenarios } from './operators.ts'
 import { queueScenarios } from './queues.ts'
@@ -100,6 +102,8 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...queueScenarios,
   idlePartitions,
   ...forwardingScenarios,
+  busyMetadata,
+  longOutage,
   ...refusedDiskScenarios,
 ]
 

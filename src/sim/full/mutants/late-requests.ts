@@ -1,0 +1,24 @@
+/** Planted bugs of requests that come late, or never. */
+export const lateRequestMutants = [
+  {
+    name: 'a client hears that its request is too old',
+    scenario: 'nodes-busy-metadata',
+    seedsMax: 5,
+    kinds: ['stale refusal'],
+    edits: [{ file: 'src/node/proposals.ts', find: '|| !isTooOld(result))', replace: '|| result !== null)' }],
+  },
+  {
+    name: 'a request that is too old is repeated although a snapshot may have it',
+    scenario: 'nodes-busy-metadata',
+    seedsMax: 10,
+    kinds: ['stale refusal'],
+    edits: [{ file: 'src/node/proposals.ts', find: 'this.#snapshots++', replace: '' }],
+  },
+  {
+    name: 'a producer is refused for a gap until its next batch expires too',
+    scenario: 'nodes-long-store-outage',
+    seedsMax: 20,
+    kinds: ['stuck behind a gap'],
+    edits: [{ file: 'src/broker/records/produce-order.ts', find: 'count >= gapRefusalsMax', replace: 'false' }],
+  },
+]

@@ -1,0 +1,54 @@
+/** Changes of the metadata that are overtaken by more commands than it remembers, as in the failover of thousands of partitions. */
+import { rememberedOutcomesMax } from '../../../cluster/metadata.ts'
+import { isUndecided } from '../../../engine/api/faults.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { startLimitMs } from '../cluster.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+
+export const busyMetadata: NodesScenario = {
+  name: 'nodes-busy-metadata',
+  title: 'a node creates a topic and is cut off, before or after the controller hears of it, while many commands pass',
+  isUnhurried: true,
+  hasOwnClients: true,
+  run: async run => {
+    for (let round = 0; round < 3 && !run.isBroken; round++) {
+      await run.mustBeHealthy(1)
+      await createBehindFlood(run, `topic-${round}`)
+    }
+  },
+}
+
+async function createBehindFlood(run: NodesRun, name: string): Promise<void> {
+  const controller = run.engines.find(({ node }) => node.isLeader)
+  if (controller === undefined) return
+  const asker = run.prng.pick(run.engines.filter(engine => engine !== controller))
+  const isHeard = run.prng.chance(0.5)
+  if (!isHeard) run.part([asker.nodeId])
+  const creating = create(asker, name)
+  if (isHeard) {
+    const { last } = controller.raft
+    await run.until(() => controller.raft.last > last, 1000)
+    run.part([asker.nodeId])
+  }
+  const commands = Array.from({ length: rememberedOutcomesMax + run.prng.between(0, 200) }, () =>
+    controller.node.propose({ do: 'takeSegmentId' }),
+  )
+  await run.complete(Promise.allSettled(commands), startLimitMs)
+  // Then the asker gets a snapshot in place of the entries.
+  if (run.prng.chance(0.5)) for (const engine of run.engines) if (engine !== asker) engine.node.saveSnapshot()
+  await run.pass(200)
+  run.heal()
+  const error = (await run.complete(creating, startLimitMs))?.value
+  run.count(`late topics: ${error}`)
+  if (error === 'undecided' || run.isBroken) return
+  if (error !== 'NONE') run.broken('stale refusal', `the first creation of ${name} ends with ${error}`)
+}
+
+async function create(engine: Engine, name: string): Promise<string> {
+  try {
+    return (await engine.createTopic({ name, partitions: 1, replicationFactor: 3, configs: new Map() })).error
+  } catch (error) {
+    if (isUndecided(error)) return 'undecided'
+    throw error
+  }
+}
