@@ -6,6 +6,7 @@
  * who take it. A buffer that somebody never gives back is left to the garbage collector.
  */
 import { invariant } from './invariant.ts'
+import { withinBudget } from './memory-budget.ts'
 
 /** Larger ones are rare, and would push many others out. */
 const pooledBytesMax = 4 << 20
@@ -64,7 +65,8 @@ export class BufferPool {
     this.#idle.delete(size)
     this.#idle.set(size, idle)
     this.#idleBytes += size
-    while (this.#idleBytes > this.#idleBytesMax) this.#freeOldest()
+    const idleBytesMax = withinBudget('idle', this.#idleBytesMax)
+    while (this.#idleBytes > idleBytesMax) this.#freeOldest()
   }
 
   #freeOldest(): void {

@@ -7,6 +7,7 @@
  * After an outcome that nobody knows the lane begins anew with another id: nothing is sent again under the old one.
  */
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
@@ -94,7 +95,7 @@ export class SequencedAppends {
   append(topic: Topic, index: number, records: readonly RecordDraft[]): Promise<AppendOutcome> {
     const lane = this.#lane(topic.id, index)
     const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0)
-    const isFull = lane.asks.length >= asksMax || this.#waitingBytes + bytes > waitingBytesMax
+    const isFull = lane.asks.length >= asksMax || this.#waitingBytes + bytes > withinBudget('ceiling', waitingBytesMax)
     if (isFull && lane.asks.length > 0) return Promise.resolve(crowded)
     this.#waitingBytes += bytes
     return new Promise((resolve, reject) => {

@@ -4,6 +4,7 @@
  * loses its tail, so what was read in a former leader epoch is not used.
  */
 import type { Offset } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -96,7 +97,7 @@ export class BatchCache {
   trim(kept?: BatchRange): void {
     const oldMs = this.#clock.monotonicMs() - keepMs
     for (const entry of this.#entries) {
-      if (this.#bytes <= bytesMax && entry.readAtMs > oldMs) return
+      if (this.#bytes <= withinBudget('gateway', bytesMax) && entry.readAtMs > oldMs) return
       if (entry === kept) continue
       this.#entries.delete(entry)
       this.#bytes -= entry.bytes

@@ -5,6 +5,7 @@
 
 import { bytesText } from '../../base/bytes-text.ts'
 import type { Offset } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { Prng } from '../../base/prng.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-configs.ts'
@@ -86,7 +87,7 @@ export class LoadedQueues {
       prng: () => (this.#prng ??= new Prng(parts.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
       rounds: new Rounds({ store, clock, fail }),
-      memory: { bytes: 0, bytesMax: parts.memoryBytesMax ?? memoryBytesMaxDefault },
+      memory: { bytes: 0, bytesMax: parts.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),
       forget: queue => this.#forget(queue),

@@ -3,6 +3,7 @@
  * A call is carried out once at most; a caller that gets no response does not know whether it was.
  */
 import type { NodeId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { crc32cOfRope, emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Fate } from '../../engine/api/forward.ts'
@@ -128,7 +129,7 @@ export class RelayCalls {
     if (delivery.avoidsStore) this.#outbox.avoidStore(from)
     const calls = frames.filter(({ kind }) => isCall(kind))
     const cost = calls.reduce((sum, { length }) => sum + length + callBytes, 0)
-    const isRefused = this.#isClosed || (cost > 0 && this.#servedBytes >= servedBytesMax)
+    const isRefused = this.#isClosed || (cost > 0 && this.#servedBytes >= withinBudget('ceiling', servedBytesMax))
     this.#servedBytes += cost
     const loading = isRefused ? null : (delivery.bytes ?? this.#load(delivery))
     const isOrdered = calls.some(({ kind }) => kind === frameKinds.ordered)

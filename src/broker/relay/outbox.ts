@@ -5,6 +5,7 @@
 import { holdMemory } from '../../base/buffer-pool.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { concatRopes, crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Fate, Forwarder } from '../../engine/api/forward.ts'
@@ -73,7 +74,7 @@ export class Outbox {
   }
 
   get isFull(): boolean {
-    return this.#heldBytes >= heldBytesMax
+    return this.#heldBytes >= withinBudget('ceiling', heldBytesMax)
   }
 
   /** By wire, in order, and ahead of bulk frames. The batches of one request share a delivery, and so do their responses. */

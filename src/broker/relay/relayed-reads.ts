@@ -5,6 +5,7 @@
  * they bring. If they were cancelled instead, partitions with a short way would starve those whose records travel through the store.
  */
 import type { NodeId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { emptyRope } from '../../base/rope.ts'
 import type { AbortedTransaction, PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -33,7 +34,7 @@ const graceMs = 2000
 /** How long records wait for the fetch that takes them. */
 const keptMs = 10_000
 /** On each side: what a relay keeps for later fetches, and what a writer has read and not sent yet. */
-const memoryBytes = 128 << 20
+const memoryBytes = () => withinBudget('gateway', 128 << 20)
 const pollBytesMax = 16 << 20
 const topicIdsSince = 13
 
@@ -195,7 +196,7 @@ export class ReadRelay {
     })
     const { minBytes, isolationLevel } = request
     // With no bytes at all, the writer would not wait.
-    const maxBytes = Math.max(Math.min(request.maxBytes, pollBytesMax, memoryBytes - this.#keptBytes), 1)
+    const maxBytes = Math.max(Math.min(request.maxBytes, pollBytesMax, memoryBytes() - this.#keptBytes), 1)
     const partitions = relayed.map(({ asked, partition }) => ({ ...asked, topicId: partition.topicId }))
     const body = { maxWaitMs, minBytes, maxBytes, isolationLevel, partitions }
     const how = { timeoutMs: maxWaitMs + travelMsMax, kind: relayed[0]?.isAcrossZones ? 'call' : 'direct' } as const
@@ -241,7 +242,7 @@ export class ReadRelay {
     const bytes = found.records.length
     read.found = found
     for (const [oldest] of this.#kept) {
-      if (this.#keptBytes + bytes <= 2 * memoryBytes) break
+      if (this.#keptBytes + bytes <= 2 * memoryBytes()) break
       this.#forget(oldest)
     }
     this.#kept.set(reading, { bytes, atMs: this.#clock.monotonicMs() })
@@ -296,7 +297,7 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
   let heldBytes = 0
   const answerMemory: AnswerMemory = {
     get roomBytes() {
-      return Math.max(memoryBytes - heldBytes, 0)
+      return Math.max(memoryBytes() - heldBytes, 0)
     },
     charge(bytes) {
       heldBytes += bytes

@@ -1,5 +1,6 @@
 /** The cursors of all groups and topics that somebody reads by. Those that nobody has used for long are forgotten. */
 import type { TopicId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -44,7 +45,7 @@ export class Cursors {
     this.#clock = clock
     this.left = new LeftPlaces(clock)
     this.#bounds = { ...boundsDefault, ...bounds }
-    this.#readAhead = new ReadAhead(this.#bounds.readAheadBytesMax)
+    this.#readAhead = new ReadAhead(withinBudget('gateway', this.#bounds.readAheadBytesMax))
   }
 
   get size(): number {

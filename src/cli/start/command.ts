@@ -9,8 +9,10 @@
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
+import { memoryLimit, setMemoryLimit } from '../../base/memory-budget.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
 import { nodeClock } from '../../platform/clock.ts'
+import { garbageCheck } from '../../platform/garbage.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Logger } from '../../server/logging/log.ts'
 import type { Doors } from '../../server/open-listeners.ts'
@@ -21,21 +23,27 @@ import type { Reopening } from '../../server/stateless.ts'
 import { tellMachine } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
+import { restartForSmallMemory } from './allocator.ts'
 import { countBuffersWithHeap } from './external-memory.ts'
 import { watchStart } from './overdue.ts'
 
+const garbageCheckMs = 25
+
 /** Returns the exit code when the broker has stopped. */
 export async function start(flags: ReadonlyMap<string, readonly string[]>): Promise<number> {
+  const shard = shardPlaceIn(process.env)
+  const shards = shard?.peerPorts.length ?? 1
+  const memoryLimitBytes = process.constrainedMemory()
+  setMemoryLimit(memoryLimitBytes / shards)
+  restartForSmallMemory(memoryLimit())
   let given: ReturnType<typeof readSettings>
   try {
-    const memoryLimitBytes = process.constrainedMemory()
-    const sources = { flags, environment: process.env, readFile: readFileSync, memoryLimitBytes }
+    const sources = { flags, environment: process.env, readFile: readFileSync, memoryLimitBytes, shards }
     const hasDisks = (flags.get('data-dir')?.length ?? 0) > 1
     given = hasDisks ? await (await import('../shards/disks.ts')).readSettingsWithDisks(sources) : readSettings(sources)
   } catch (error) {
     return refuse(error)
   }
-  const shard = shardPlaceIn(process.env)
   if (given.settings.shards > 1 && shard === null) {
     const { startShards } = await import('../shards/start.ts')
     return startShards(given.settings, given.warnings).catch(refuse)
@@ -43,6 +51,7 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   const settings = shard === null ? given.settings : settingsOfShard(given.settings, shard)
   // Whoever started the shards has said them.
   const warnings = shard === null ? given.warnings : []
+  if (memoryLimit() > 0) setInterval(garbageCheck(memoryLimit()), garbageCheckMs).unref()
   const stopped = stopSignal()
   // A start may wait for other nodes, or for its store, as long as those take.
   const unwanted = new AbortController()

@@ -6,6 +6,7 @@
  * rejection is a broken invariant or a broken disk, and the process must stop.
  */
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
@@ -174,7 +175,10 @@ export class GroupCoordinator implements AsyncDisposable {
     const part = this.#home.current(await this.#part(groupId, true))
     if (typeof part === 'string') return refusedJoin(memberId, part)
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0)
-    if (this.#isCrowded(part, groupId) || this.#memberBytes() + bytes > this.#bounds.memberBytesMax) {
+    if (
+      this.#isCrowded(part, groupId) ||
+      this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)
+    ) {
       return refusedJoin(memberId, 'COORDINATOR_NOT_AVAILABLE')
     }
     const uuid = this.newMemberId()
@@ -221,7 +225,7 @@ export class GroupCoordinator implements AsyncDisposable {
     const { groupId, creates, bytes = 0 } = asked
     const part = this.#home.current(await this.#part(groupId, creates))
     if (typeof part === 'string') return refusal(part)
-    if (bytes > 0 && this.#memberBytes() + bytes > this.#bounds.memberBytesMax) {
+    if (bytes > 0 && this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)) {
       return refusal('COORDINATOR_NOT_AVAILABLE', 'The coordinator has no memory left for more group members.')
     }
     const answer = await this.#ask(part, groupId, request => ({

@@ -5,6 +5,7 @@
  * A batch is refused only when its request's time is over; one without such a time, when the queue has stood still for ten seconds.
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -151,7 +152,10 @@ export class Admission {
   /** Batches behind one that is being looked into wait for it, whether they are looked into themselves or not. */
   #lookFirst(batch: Batch, acks: Acks, resolve: Resolve): void {
     const bytes = batch.bytes.length
-    const hasRoom = batch.untilMs !== undefined || this.#looks.isEmpty || this.#looks.weight + bytes <= looksBytesMax
+    const hasRoom =
+      batch.untilMs !== undefined ||
+      this.#looks.isEmpty ||
+      this.#looks.weight + bytes <= withinBudget('ceiling', looksBytesMax)
     this.#looks.add(bytes, hasRoom ? this.#look(batch) : tooManyLooks, looked => {
       if (looked.error === 'NONE') this.#admit({ ...batch, ...looked.batch }, acks, resolve)
       else resolve(looked.error === 'KAFKA_STORAGE_ERROR' ? this.miss(batch, looked) : looked)

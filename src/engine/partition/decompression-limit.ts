@@ -2,6 +2,8 @@
  * How many batches of a node are unfolded at a time, over all its partitions. What is unfolded may be a thousand times what was
  * sent, so that the number bounds memory; the others wait here, in order, for a time. Then their producers are told to try again.
  */
+
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 
 export interface LookLimits {
@@ -40,7 +42,8 @@ export class LookGate {
    */
   async pass<T>(bytes: number, task: () => Promise<T>, untilMs: number | null = null): Promise<T | null> {
     // One that is too large by itself still goes, alone.
-    if (untilMs === null && this.#bytes > 0 && this.#bytes + bytes > this.#limits.bytesMax) return null
+    if (untilMs === null && this.#bytes > 0 && this.#bytes + bytes > withinBudget('ceiling', this.#limits.bytesMax))
+      return null
     this.#bytes += bytes
     try {
       if (!(await this.#turn(untilMs))) return null

@@ -8,6 +8,7 @@
  * release refuse the store instead of restoring it without the log.
  */
 import type { TopicId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { decodeCommand, diskless } from '../../cluster/commands.ts'
 import type { Topic } from '../../cluster/metadata.ts'
 import { isDenied, type ObjectStore } from '../../io/object-store.ts'
@@ -84,7 +85,7 @@ export class MetadataLog {
     if (tail === null) return
     const { isLeader, metadata } = this.#parts.node()
     const follows = metadata.applied === tail.first + tail.commands.length
-    if (isLeader && follows && tail.bytes < waitingBytesMax) {
+    if (isLeader && follows && tail.bytes < withinBudget('ceiling', waitingBytesMax)) {
       tail.commands.push(encoded)
       tail.bytes += encoded.length
     } else this.close()

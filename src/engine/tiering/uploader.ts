@@ -1,5 +1,5 @@
 /**
- * Brings sealed segments into the store, three at a time, so that one is read while two are sent. For each object, and whoever is killed in
+ * Brings sealed segments into the store, three at a time where the memory allows, so that one is read while two are sent. For each object, and whoever is killed in
  * between goes on from what the metadata says:
  *
  *     batches from the archived end on → put → its end is read back → setArchived
@@ -12,6 +12,7 @@ import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { type ArchivedRange, archivedEnd, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
@@ -84,7 +85,11 @@ export class Uploader implements ArchiveTask {
     const underWay = new Map<SegmentId, Promise<void>>()
     let due: Upload[] = []
     const large = new Set<SegmentId>()
+    const usualBytes = uploadsMax * settings.objectBytes + smallUploadsMax * smallBytesMax
+    let roomBytes = withinBudget('objects', usualBytes)
     const hasRoom = () => large.size < uploadsMax && underWay.size < smallUploadsMax
+    /** One always goes, whatever its size. */
+    const fits = (bytes: number) => underWay.size === 0 || bytes <= roomBytes
     const next = () => {
       if (due.length === 0) due = this.#due().filter(({ segment }) => !underWay.has(segment))
       return due.shift()
@@ -94,6 +99,12 @@ export class Uploader implements ArchiveTask {
         for (let one = hasRoom() ? next() : undefined; one !== undefined; one = hasRoom() ? next() : undefined) {
           const { segment } = one
           const bytes = this.#hooks.cached && this.#record(one.partition, segment)?.bytes
+          const heldBytes = Math.min(bytes ?? settings.objectBytes, settings.objectBytes)
+          if (!fits(heldBytes)) {
+            due.unshift(one)
+            break
+          }
+          roomBytes -= heldBytes
           if (bytes === undefined || bytes > smallBytesMax) large.add(segment)
           this.#pool = pool
           this.#uploadedMs = clock.monotonicMs()
@@ -102,6 +113,7 @@ export class Uploader implements ArchiveTask {
             this.#tryUpload(one, pool).finally(() => {
               underWay.delete(segment)
               large.delete(segment)
+              roomBytes += heldBytes
             }),
           )
         }

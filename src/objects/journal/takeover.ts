@@ -8,6 +8,7 @@
  */
 import { joinCrc32c } from '../../base/crc32c.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { type ArchivedRange, isInJournal, type PartitionId, type Placement } from '../../chain/segment.ts'
 import type { CommandOf } from '../../cluster/commands.ts'
@@ -85,7 +86,7 @@ export async function takeOverJournal(
   for (const group of groupsOf(sizes ?? new Map())) {
     const objects = await Promise.all(group.map(one => orNull(() => load(one))))
     for (const object of objects) if (object !== null) found.noteObject(object)
-    if (found.heldBytes >= heldBytesMax) await found.putHeld()
+    if (found.heldBytes >= withinBudget('journal', heldBytesMax)) await found.putHeld()
   }
   await found.putHeld()
   for (const taken of found.all()) {
@@ -202,7 +203,7 @@ function* groupsOf(sizes: ReadonlyMap<number, number>): Generator<(readonly [num
   for (const entry of sizes) {
     group.push(entry)
     bytes += entry[1]
-    if (group.length < getsMax && bytes < getsBytesMax) continue
+    if (group.length < getsMax && bytes < withinBudget('journal', getsBytesMax)) continue
     yield group
     group = []
     bytes = 0

@@ -1,7 +1,8 @@
 /** What a thread does with the jobs that `worker-thread.ts` sends: one after the other, each answered by its number. */
-import { isMarkedAsUntransferable, parentPort } from 'node:worker_threads'
+import { isMarkedAsUntransferable, parentPort, workerData } from 'node:worker_threads'
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
+import { garbageCheck } from '../garbage.ts'
 
 export interface Numbered<Job> {
   readonly id: number
@@ -27,6 +28,7 @@ export function answerJobs<Job, Result>(
 ): void {
   const port = parentPort
   invariant(port !== null, 'a worker runs in a thread of its own')
+  const checkGarbage = garbageCheck(workerData as number)
   port.on('message', ({ id, job }: Numbered<Job>) => {
     if (job === null) return port.postMessage({ id, result: null } satisfies Answer)
     try {
@@ -41,6 +43,7 @@ export function answerJobs<Job, Result>(
       const message = error instanceof Error ? error.message : String(error)
       port.postMessage({ id, code: code ?? null, message } satisfies Answer)
     }
+    checkGarbage()
   })
 }
 

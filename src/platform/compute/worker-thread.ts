@@ -5,6 +5,7 @@
 import { type Transferable, Worker } from 'node:worker_threads'
 import { asError, TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
+import { memoryLimit } from '../../base/memory-budget.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Answer, Numbered } from './worker-port.ts'
 
@@ -80,7 +81,7 @@ export class WorkerThread {
     if (this.#worker !== null) return this.#worker
     const file = new URL(`./${this.#name}-worker.${ending}`, import.meta.url)
     try {
-      const worker = new Worker(file, { name: `tidelog-${this.#name}` })
+      const worker = new Worker(file, { name: `tidelog-${this.#name}`, workerData: memoryLimit() })
       const lose = (cause: unknown) => this.#worker === worker && this.#lose(cause)
       worker.unref()
       worker.on('message', answer => this.#settle(answer))

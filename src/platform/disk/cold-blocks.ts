@@ -7,6 +7,7 @@
  */
 
 import { invariant } from '../../base/invariant.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { monotonicMs } from '../real-time.ts'
 import { alignedMemory } from './aligned-memory.ts'
 import { readDirect } from './direct-reads.ts'
@@ -136,9 +137,10 @@ export class ColdBlocks {
 }
 
 function makeBlocks(): Block[] {
-  const memory = alignedMemory(blocksMax * blockBytes)
+  const count = Math.floor(withinBudget('coldBlocks', blocksMax * blockBytes) / blockBytes)
+  const memory = alignedMemory(count * blockBytes)
   if (memory === null) return []
-  return Array.from({ length: blocksMax }, (_, i) => ({
+  return Array.from({ length: count }, (_, i) => ({
     memory: memory.subarray(i * blockBytes, (i + 1) * blockBytes),
     holder: null,
     index: 0,

@@ -5,6 +5,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { type AccessRule, clusterResource, type OpenRule } from '../../broker/access/api-permissions.ts'
 import { sleep } from '../../io/clock.ts'
 import { withRealTicks } from '../../platform/real-time.ts'
@@ -231,7 +232,7 @@ class UnsentAnswers {
   /** Whether there is room for an answer, until it is sent or its client is gone. */
   take(bytes: number, response: ServerResponse): boolean {
     const { socket } = response.req
-    if (this.#bytes + bytes > unsentBytesMax) return false
+    if (this.#bytes + bytes > withinBudget('ceiling', unsentBytesMax)) return false
     if (socket.destroyed) return true
     this.#bytes += bytes
     const release = () => {

@@ -6,6 +6,7 @@
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import { emptyRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { readBody, writeBody } from '../../wire/compile.ts'
@@ -72,7 +73,7 @@ export class PeerCalls {
   }
 
   call(frame: Rope, timeoutMs: number): Promise<ArrivedFrame> {
-    if (this.#waiting.size >= waitingCallsMax || this.#stream.waitingBytes >= unsentBytesMax) {
+    if (this.#waiting.size >= waitingCallsMax || this.#stream.waitingBytes >= withinBudget('ceiling', unsentBytesMax)) {
       return Promise.reject(new TidelogError('OVERLOADED', 'too many requests to that node are waiting for responses'))
     }
     const id = this.#nextId()
@@ -142,7 +143,7 @@ export class PeerCalls {
   }
 
   get #isFull(): boolean {
-    return this.#underWay >= underWayMax || this.#underWayBytes >= underWayBytesMax
+    return this.#underWay >= underWayMax || this.#underWayBytes >= withinBudget('ceiling', underWayBytesMax)
   }
 
   #answer(id: number, outcome: number, answer: Rope, onSent: () => void): void {

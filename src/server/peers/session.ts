@@ -6,6 +6,7 @@
  * tells: each side says that it lives when it has nothing else to say (`wire/keep-alive.ts`).
  */
 
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Channel } from '../../io/network.ts'
@@ -116,7 +117,11 @@ export class Session {
     const connection = this.#connections.get(channel)
     if (!this.isUp || connection === undefined) return false
     const { stream, keepAlive } = connection
-    if (stream.waitingBytes >= waitingBytesMax[channel] || !isReadableAt(this.#version, message)) return false
+    if (
+      stream.waitingBytes >= withinBudget('ceiling', waitingBytesMax[channel]) ||
+      !isReadableAt(this.#version, message)
+    )
+      return false
     if (!isRoutine(message)) keepAlive.sentMessage(this.#host.clock.monotonicMs())
     stream.send(frameOf(message, this.#version))
     return true

@@ -1,24 +1,25 @@
-/**
- * What the broker's memory is bounded by where a container has little: the caches and budgets that a limit has no room for
- * are smaller than their defaults. Records on their way to consumers may have half as much as requests. The rest, five sixteenths, is left to the
- * program itself.
- */
+/** The defaults of the configs that size buffers, where a memory limit has no room for the usual ones (`base/memory-budget.ts`). */
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { GivenSetting } from './given-setting.ts'
 
-/** The part of the limit that each may fill, and its default, in mebibytes. */
-const shares = [
-  { name: 'tidelog.log.cache.bytes', part: 4, fallback: 256 },
-  { name: 'tidelog.request.budget.bytes', part: 8, fallback: 128 },
-  { name: 'tidelog.block.cache.bytes', part: 8, fallback: 128 },
-  { name: 'log.cleaner.dedupe.buffer.size', part: 8, fallback: 128 },
-]
+const mib = 2 ** 20
 
-/** Settings that count where nobody said otherwise. `limitBytes` is 0, or larger than any machine, where there is no limit. */
-export function withinMemory(limitBytes: number): GivenSetting[] {
-  const limit = Math.floor(limitBytes / 2 ** 20)
-  if (limit === 0) return []
-  return shares.flatMap(({ name, part, fallback }) => {
-    const share = Math.max(8, Math.floor(limit / part))
-    return share >= fallback ? [] : [{ name, text: String(share * 2 ** 20), place: `memory limit of ${limit} MiB` }]
+/** Sizes in mebibytes. `isDivided`: shards divide it among them later, whoever has set it. */
+const sized = [
+  { name: 'tidelog.log.cache.bytes', use: 'logCache', usual: 256, min: 8, isDivided: true },
+  { name: 'tidelog.request.budget.bytes', use: 'requests', usual: 128, min: 8, isDivided: true },
+  { name: 'tidelog.block.cache.bytes', use: 'blockCache', usual: 128, min: 8, isDivided: true },
+  { name: 'log.cleaner.dedupe.buffer.size', use: 'keyMap', usual: 128, min: 4, isDivided: true },
+  { name: 'tidelog.store.object.bytes', use: 'objects', usual: 64, min: 4, isDivided: false },
+  { name: 'tidelog.store.shared.bytes', use: 'journal', usual: 128, min: 2, isDivided: false },
+] as const
+
+/** Settings that count where nobody said otherwise. `limitBytes` is for all `shards` together; it is 0, or larger than any machine, where there is no limit. */
+export function withinMemory(limitBytes: number, shards = 1): GivenSetting[] {
+  const place = `memory limit of ${Math.floor(limitBytes / mib)} MiB`
+  return sized.flatMap(({ name, use, usual, min, isDivided }) => {
+    const ofOne = Math.max(min, Math.floor(withinBudget(use, usual * mib, limitBytes / shards) / mib))
+    const size = isDivided ? ofOne * shards : ofOne
+    return size >= usual ? [] : [{ name, text: String(size * mib), place }]
   })
 }

@@ -171,14 +171,16 @@ describe('settings', () => {
     const environment = { TIDELOG_REQUEST_BUDGET_BYTES: '50000000' }
     const given = (memoryLimitBytes: number) =>
       Object.fromEntries(readSettings({ ...sources({ environment }), memoryLimitBytes }).settings.broker.given)
-    for (const noLimit of [0, 2 ** 30, 2 ** 64]) {
+    for (const noLimit of [0, 2 ** 33, 2 ** 64]) {
       assert.deepEqual(given(noLimit), { 'tidelog.request.budget.bytes': '50000000' })
     }
     assert.deepEqual(given(512 * 2 ** 20), {
-      'tidelog.log.cache.bytes': String(128 * 2 ** 20),
+      'tidelog.log.cache.bytes': String(88 * 2 ** 20),
       'tidelog.request.budget.bytes': '50000000',
-      'tidelog.block.cache.bytes': String(64 * 2 ** 20),
-      'log.cleaner.dedupe.buffer.size': String(64 * 2 ** 20),
+      'tidelog.block.cache.bytes': String(22 * 2 ** 20),
+      'log.cleaner.dedupe.buffer.size': String(22 * 2 ** 20),
+      'tidelog.store.object.bytes': String(22 * 2 ** 20),
+      'tidelog.store.shared.bytes': String(11 * 2 ** 20),
     })
   })
 

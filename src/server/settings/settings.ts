@@ -121,6 +121,8 @@ export interface SettingSources {
   readFile(path: string): Uint8Array
   /** What the process may take, where something bounds it. */
   readonly memoryLimitBytes?: number
+  /** For a shard: how many share that limit. */
+  readonly shards?: number
 }
 
 export const settingsHelp = `
@@ -151,9 +153,12 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
   }
   const knownInFile = file.filter(({ name }) => isKnown(name))
   const derived = derivedListeners([...knownInFile, ...environment, ...flags].map(asOption))
-  const places = [flags, [...derived, ...environment], knownInFile, withinMemory(sources.memoryLimitBytes ?? 0)].map(
-    given => given.map(asOption),
-  )
+  const places = [
+    flags,
+    [...derived, ...environment],
+    knownInFile,
+    withinMemory(sources.memoryLimitBytes ?? 0, sources.shards),
+  ].map(given => given.map(asOption))
   const settings = interpret(places, findings, path => sources.readFile(path))
   if (settings === null) throw new TidelogError('CONFIG', findings.errors.join(' '))
   const unused = unusedConfigs(settings.broker)
