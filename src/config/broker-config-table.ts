@@ -474,7 +474,7 @@ const otherConfigs = [
     default: '67108864',
     min: mebibyte,
     max: 1024 * mebibyte,
-    doc: 'The size at which a large segment is split into several objects. An upload holds three of them in memory.',
+    doc: 'The size at which a large segment is split into several objects. Uploads hold up to three of them in memory.',
   },
   {
     name: 'tidelog.store.prices',
