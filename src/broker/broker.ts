@@ -13,6 +13,7 @@ import { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
 import { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
 import { AskingVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
 import { LeftOpen } from '../coordinator/transactions/dangling-transactions.ts'
+import { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
 import { MarkerWriter } from '../coordinator/transactions/marker-writer.ts'
 import { within } from '../engine/api/deadline.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
@@ -119,7 +120,7 @@ import { repairHandlers } from './internal/repair.ts'
 import { copyHandlers } from './internal/replica-reads.ts'
 import { replicateTopicHandler } from './internal/replicate-topic.ts'
 import { sweepHandler } from './internal/sweep-store.ts'
-import { outcomesHandler } from './internal/transaction-outcomes.ts'
+import { fatesHandler, outcomesHandler } from './internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from './internal/upload-orders.ts'
 import { NodeQueues } from './queues/node-queues.ts'
 import { FetchSessions } from './records/fetch-sessions.ts'
@@ -281,6 +282,7 @@ export class Broker implements AsyncDisposable {
   /** Null for a node by itself, whose text door has the cursors. */
   readonly #takes: TakeServer | null = null
   readonly #leftOpen: LeftOpen
+  readonly #hanging: HangingTransactions
   /** The command line's, which clients are not told of. */
   readonly #toolHandlers: ReadonlyMap<number, Handler>
   /** Of requests that only other nodes may send. */
@@ -307,7 +309,9 @@ export class Broker implements AsyncDisposable {
     const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
     const markers = new MarkerWriter({ storage, groups })
     const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
-    this.#leftOpen = new LeftOpen({ storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal })
+    const ending = { storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal }
+    this.#leftOpen = new LeftOpen(ending)
+    this.#hanging = new HangingTransactions({ ...ending, timeoutMsMax: configs.settings.transactionTimeoutMsMax })
     const verifier = new AskingVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
     const fetchWaits = new FetchWaits(clock)
     const local = new LocalRouting({ storage, clock, groups, fetchWaits })
@@ -389,6 +393,7 @@ export class Broker implements AsyncDisposable {
     const forPeers = [
       ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
       outcomesHandler(transactions),
+      fatesHandler(transactions),
       ...queueHandlers(this.queues),
       ...queueStateHandlers(queueStore),
       ...(relay?.peerHandlers ?? []),
@@ -471,6 +476,7 @@ export class Broker implements AsyncDisposable {
     await this.#parts.cluster?.close()
     await this.#handOn()
     this.#leftOpen.close()
+    this.#hanging.close()
     await this.#parts.transactions.close()
     await this.#parts.groups.close()
   }

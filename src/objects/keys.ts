@@ -154,6 +154,9 @@ export function claimKey(clusterId: ClusterId, era: number, diskId: DiskId): str
   return `${metadataFolder(clusterId)}${digits(era, numberDigits)}-claim.${diskId}`
 }
 
+/** The only object that is overwritten (`heartbeat.ts`). */
+export const heartbeatKey = (clusterId: ClusterId, era: number): string => `${clusterId}/h/${digits(era, numberDigits)}`
+
 /** Of a key in the folder of a cluster's metadata; null for what is none of ours. */
 export function parseMetadataKey(key: string): MetadataKey | null {
   const name = /^[0-9a-f]{32}\/m\/(.+)$/.exec(key)?.[1] ?? ''

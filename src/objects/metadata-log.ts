@@ -34,7 +34,7 @@ export interface LogKey {
 /** A restore reads this many objects at a time. */
 const parallelGets = 32
 
-const logFolder = (clusterId: ClusterId) => `${clusterId}/l/`
+export const logFolder = (clusterId: ClusterId) => `${clusterId}/l/`
 
 export async function putCommands(
   store: Pick<ObjectStore, 'put'>,

@@ -24,6 +24,8 @@ export interface RestoreIo {
   readonly acceptDataLoss?: boolean
   /** The directory is for a node with `--stateless`. Otherwise an ordinary cluster comes back, whatever it was before. */
   readonly isStateless?: boolean
+  /** Called when the restore has claimed its era. */
+  readonly onClaimed?: (era: number) => void
   /** For people: what could not be used. */
   readonly warn: (message: string) => void
 }

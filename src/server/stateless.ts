@@ -3,12 +3,14 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { StoredOutcomes } from '../coordinator/transactions/stored-outcomes.ts'
+import { within } from '../engine/api/deadline.ts'
 import { statelessIdentity } from '../engine/stateless/directory.ts'
 import { type Discard, type Entry, enterStateless } from '../engine/stateless/entry.ts'
 import { StatelessWatch, type WatchParts } from '../engine/stateless/watch.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Neighbors } from '../io/network.ts'
 import { isStoreError, type ObjectStore } from '../io/object-store.ts'
+import { heartbeatKey } from '../objects/keys.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import type { Startup } from './startup.ts'
@@ -21,6 +23,8 @@ export interface Reopening {
   readonly onDiscard: (discard: Discard) => void
 }
 
+const leaveMsMax = 1000
+
 export class StatelessNode {
   /** The node has given up its directory, and completes no request any more. */
   isDiscarded = false
@@ -29,12 +33,15 @@ export class StatelessNode {
   readonly #disk: Disk
   readonly #reopening: Reopening
   #watch: StatelessWatch | null = null
+  /** Of a standalone node that has run. */
+  #heartbeatKey: string | null = null
 
   private constructor(startup: Startup, store: ObjectStore, disk: Disk, reopening: Reopening) {
     this.#startup = startup
     this.#store = store
     this.#disk = disk
     this.#reopening = reopening
+    startup.opened.defer(() => this.#leave())
   }
 
   /** Undefined for an ordinary node. */
@@ -69,6 +76,8 @@ export class StatelessNode {
         random: nodeRandom,
         named: typeof settings.restore === 'string' ? settings.restore : null,
         acceptDataLoss: settings.acceptDataLoss,
+        // An embedded broker has a store of its own. The flag holds for one start, so that it cannot keep two clusters fighting.
+        takesOver: host.disk !== null || (settings.takeOver && discard === null),
         outcomes: new StoredOutcomes(),
         info: message => log.info(message),
         warn: message => log.warn(message),
@@ -85,6 +94,7 @@ export class StatelessNode {
   /** Before the engine connects with other nodes; again for an engine that takes its place. */
   watch(engine: WatchParts['engine'], neighbors: Neighbors | null): void {
     const { host, log, onFatal } = this.#startup
+    if (neighbors === null) this.#heartbeatKey = heartbeatKey(engine.identity.clusterId, engine.identity.statelessEra)
     this.#watch = new StatelessWatch({
       engine,
       store: this.#store,
@@ -103,6 +113,13 @@ export class StatelessNode {
 
   unwatch(): void {
     this.#watch?.close()
+  }
+
+  /** After the engine has closed. Without a heartbeat in the store, the next start need not watch it. */
+  async #leave(): Promise<void> {
+    if (this.#heartbeatKey === null || this.isDiscarded) return
+    const removing = this.#store.remove([this.#heartbeatKey]).catch(() => [])
+    await within(this.#startup.host.clock, leaveMsMax, removing)
   }
 }
 

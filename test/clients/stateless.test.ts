@@ -1,52 +1,13 @@
 /** Real processes with `--stateless` and a folder as their store lose their data directories. */
 import assert from 'node:assert/strict'
-import { cp, mkdir, readdir, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { cp, mkdir, readdir } from 'node:fs/promises'
 import { describe, it } from 'node:test'
 import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
-import { Cli } from '../support/cli.ts'
 import { ConnectionClosed, KafkaClient } from '../support/kafka-client.ts'
-import { tempDir } from '../support/temp-dir.ts'
-import { steadyPort, Tidelog } from '../support/tidelog.ts'
+import { cliAt, ready, refusalOf, site, waitMs, whenHealthy } from '../support/stateless-site.ts'
+import { steadyPort } from '../support/tidelog.ts'
 import { eventually, soonMs, within } from '../support/waiting.ts'
-
-const configExit = 78
-const waitMs = 60_000
-
-async function site() {
-  const dir = await tempDir()
-  const all: Tidelog[] = []
-  const pathOf = (name: string) => join(dir.path, name)
-  const spawn = (name: string, ...flags: readonly string[]) => {
-    const set = { 'offsets.topic.num.partitions': 1, 'group.initial.rebalance.delay.ms': 0 }
-    const node = Tidelog.spawn({ dataDir: pathOf(name), flags, set, httpPort: 0 })
-    all.push(node)
-    return node
-  }
-  const wipe = async (...nodes: readonly Tidelog[]) => {
-    await Promise.all(nodes.map(node => node.kill()))
-    for (const { dataDir } of nodes) await rm(dataDir, { recursive: true })
-  }
-  const stateless = (store = 'store') => ['--stateless', '--store', pathOf(store)]
-  const dispose = async () => {
-    await Promise.all(all.map(node => node.kill()))
-    await dir[Symbol.asyncDispose]()
-  }
-  return { pathOf, spawn, wipe, stateless, [Symbol.asyncDispose]: dispose }
-}
-
-async function ready<Nodes extends readonly Tidelog[]>(...nodes: Nodes): Promise<Nodes> {
-  await Promise.all(nodes.map(node => node.ready()))
-  return nodes
-}
-
-async function refusalOf(node: Tidelog): Promise<string> {
-  assert.equal((await node.ended(waitMs)).code, configExit, node.stderr)
-  return node.stderr.trimEnd().split('\n').at(-1) ?? ''
-}
-
-const cliAt = (node: Tidelog) => new Cli(`localhost:${node.port}`)
 
 describe('--stateless', () => {
   it('brings records and group offsets back when all directories are deleted; a node that still ran joins again', async () => {
@@ -133,7 +94,7 @@ describe('--stateless', () => {
     await at.wipe(mistaken)
     const [again] = await ready(at.spawn('node', ...at.stateless()))
     assert.match(again.stderr, /back from the store: 1 topic, nothing missing/)
-    assert.equal(await cliAt(again).text(['consume', 'orders', '-n', '1']), 'one\n')
+    assert.deepEqual(await whenHealthy(again), ['one'])
     assert.doesNotMatch(first.stderr + again.stderr, /has the stateless cluster/)
   })
 
@@ -141,7 +102,7 @@ describe('--stateless', () => {
     await using at = await site()
     const [first] = await ready(at.spawn('first', ...at.stateless()))
     await cliAt(first).text(['topic', 'create', 'orders'])
-    const [second] = await ready(at.spawn('second', ...at.stateless()))
+    const [second] = await ready(at.spawn('second', ...at.stateless(), '--take-over'))
     assert.notEqual((await cliAt(first).run(['topic', 'create', 'late'])).code, 0)
     assert.match(await refusalOf(first), /another process has started this cluster/)
     assert.doesNotMatch(await cliAt(second).text(['topic', 'list']), /late/)

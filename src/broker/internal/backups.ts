@@ -30,7 +30,11 @@ const outcome = { errorCode: int16, refusal: nullableString }
 
 export const beginBackupApi = peerApi(
   'BeginBackup',
-  message({ name: 'BeginBackupRequest', ...peerTable('beginBackup'), body: {} }),
+  message({
+    name: 'BeginBackupRequest',
+    ...peerTable('beginBackup'),
+    body: { canCopyStore: tagged(0, 0, bool, false) },
+  }),
   message({
     name: 'BeginBackupResponse',
     ...peerTable('beginBackup'),
@@ -43,6 +47,8 @@ export const beginBackupApi = peerApi(
       nodes: int32,
       files: int32,
       hasDisklessTopics: tagged(0, 0, bool, false),
+      /** The URL of the store to copy instead. No backup has begun then. */
+      statelessStore: tagged(1, 0, string, ''),
     },
   }),
 )
@@ -94,14 +100,16 @@ const done = { errorCode: 0, refusal: null }
 const refused = ({ refusal }: Refusal) => ({ errorCode: -1, refusal })
 
 const handlers: readonly Handler[] = [
-  backupHandler(beginBackupApi, async (backups, _request, { parts, connection }) => {
+  backupHandler(beginBackupApi, async (backups, { canCopyStore }, { parts, connection }) => {
+    const { clusterId, nodeId } = parts.storage
+    if (canCopyStore && parts.configs.isStateless === true)
+      return { ...done, clusterId, statelessStore: parts.configs.facts?.().get('tidelog.store.url') ?? '' }
     const begun = await backups.begin()
     if ('refusal' in begun) return refused(begun)
     // Whoever was killed needs it no more.
     const onGone = () => void backups.end(begun.id)
     if (connection.signal.aborted) onGone()
     else connection.signal.addEventListener('abort', onGone, { once: true })
-    const { clusterId, nodeId } = parts.storage
     const nodes = parts.storage.nodes().length
     return {
       ...done,

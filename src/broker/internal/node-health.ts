@@ -21,6 +21,7 @@ export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive'
         reachesStore,
         isRestoring: storage.health?.isRestoring ?? false,
         waitsForStore: storage.health?.waitsForStore ?? false,
+        problems: storage.health?.ownProblems() ?? [],
         serviceFailures: storage.health?.serviceFailures ?? [],
       }
     },

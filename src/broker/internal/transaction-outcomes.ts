@@ -1,8 +1,20 @@
-/** Tells a partition leader which of the transactions that a restore left open were committed. */
+/** Tells a partition leader which of the transactions that a restore left open were committed, and which of its open ones a coordinator knows. */
 
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import { outcomesApi } from '../../coordinator/transactions/dangling-transactions.ts'
+import { fatesApi } from '../../coordinator/transactions/hanging-transactions.ts'
 import { type Handler, handler } from '../request/handler.ts'
+
+export function fatesHandler(transactions: Pick<TransactionCoordinator, 'fatesOf'>): Handler {
+  return handler({
+    api: fatesApi,
+    handle({ logs, open }) {
+      const fates = transactions.fatesOf(logs, open)
+      return fates === null ? { errorCode: -1, fates: [] } : { errorCode: 0, fates }
+    },
+    failed: () => ({ errorCode: -1, fates: [] }),
+  })
+}
 
 export function outcomesHandler(transactions: Pick<TransactionCoordinator, 'areCommitted'>): Handler {
   return handler({

@@ -7,13 +7,18 @@ const help = `
 Each backup is a directory in DIR, named after its time (UTC). It holds the data directory as a power loss would have left
 it at that time, with all topics, groups and transactions. Backups are incremental: unchanged files are not copied again.
 An interrupted backup does not affect earlier ones, and the next run resumes it. Clients are not interrupted.
-In a cluster, the command backs up the node at --brokers.`
+In a cluster, the command backs up the node at --brokers.
+
+Of a stateless cluster, the command copies the object store instead, as of one point in time. It reads the store itself,
+with the credentials in its own environment. With --store it needs no broker.`
 
 export function define(program: Command): void {
   verb(program, 'backup <DIR>', 'Take a point-in-time backup of a running broker (tidelog only).')
     .addOption(brokersOption())
     .addOption(outputOption())
     .option('--keep <N>', 'keep only the newest N backups (default: keep all)', wholeNumber(1))
+    .option('--store <URL>', 'back up this object store instead of a broker’s data directory')
+    .option('--cluster <ID>', 'with --store: the cluster to back up, if the store has several')
     .addHelpText('after', help)
     .action(async (folder, flags) => (await import('./run.ts')).backup(folder, flags))
 }

@@ -1,5 +1,5 @@
 /**
- * A folder of backups: one folder for each moment, which is a data directory, with the list `backup.json` of what is in it. What a backup
+ * A folder of backups: one folder for each moment, which is a data directory or has the objects of a store, with the list `backup.json` of what is in it. What a backup
  * shares with the one before are the same files (hard links): they never change. The one that is being made is called `unfinished`
  * until all of it is on stable storage.
  */
@@ -18,16 +18,20 @@ export interface StoredFile {
   readonly checksum: number
   /** It never changes any more. */
   readonly isFinal: boolean
+  /** Of an object, as its store listed it. */
+  readonly changedMs?: number
 }
 
 export interface Manifest {
-  readonly version: 1
+  /** 2 for the backup of an object store. */
+  readonly version: 1 | 2
   readonly takenAtMs: number
   readonly clusterId: string
   readonly nodeId: number
   /** That the cluster had, this one among them. */
   readonly nodes: number
   readonly hasDisklessTopics?: boolean
+  readonly store?: { readonly newestEra: number; readonly isStateless: boolean; readonly lacksVolumes: boolean }
   readonly program: string
   readonly files: readonly StoredFile[]
 }
@@ -37,8 +41,14 @@ export interface Stored {
   readonly manifest: Manifest
 }
 
+export interface Made extends Stored {
+  readonly newBytes: number
+  /** Files that are corrupt at the broker, or objects that its store lacks. */
+  readonly damaged: readonly string[]
+}
+
 export const disklessNote =
-  'a backup has no records of diskless topics; after the loss of all disks, tidelog start --store URL --restore brings them back, and a start from the backup does not'
+  'a backup has no records of diskless topics; after the loss of all disks, tidelog start --store URL --restore brings them back, and a start from the backup does not; tidelog backup --store URL copies them'
 
 const manifestName = 'backup.json'
 /** Lines of what an unfinished backup has for good. */
@@ -81,7 +91,7 @@ async function readManifest(folder: string): Promise<Manifest | null> {
   })
   if (text === null) return null
   const manifest = parsed(text) as Manifest | null
-  if (manifest?.version === 1 && Array.isArray(manifest.files)) return manifest
+  if ((manifest?.version === 1 || manifest?.version === 2) && Array.isArray(manifest.files)) return manifest
   throw new CliError(
     exitCodes.runtime,
     `${join(folder, manifestName)} cannot be read: it is corrupt, or from a newer tidelog`,

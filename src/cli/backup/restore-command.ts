@@ -4,11 +4,13 @@ import { outputOption, verb } from '../terminal/options.ts'
 
 const help = `
 DIR is one backup, or a directory of backups, in which case the newest is used. Every file is verified.
-No broker is needed; start one on the data directory afterwards. Records written after the backup are not restored.`
+Give --data-dir for the backup of a data directory, and --store for that of an object store.
+No broker is needed; start one afterwards. Records written after the backup are not restored.`
 
 export function define(program: Command): void {
-  verb(program, 'restore <DIR>', 'Restore a backup into an empty data directory.')
-    .requiredOption('-D, --data-dir <DIR>', 'the data directory to restore into; it must be empty or not exist')
+  verb(program, 'restore <DIR>', 'Restore a backup into an empty data directory or object store.')
+    .option('-D, --data-dir <DIR>', 'the data directory to restore into; it must be empty or not exist')
+    .option('--store <URL>', 'the bucket, prefix or folder to restore into; it must be empty')
     .option('--all-nodes', 'confirm that the whole cluster is lost, and that every node is restored from its backup')
     .addOption(outputOption())
     .addHelpText('after', help)

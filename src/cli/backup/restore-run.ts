@@ -1,4 +1,4 @@
-/** `tidelog restore`: copies a backup into an empty data directory, and checks each file on its way. */
+/** `tidelog restore`: copies a backup into an empty data directory or object store, and checks each file on its way. */
 import * as fs from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
@@ -11,26 +11,36 @@ import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
 import { Progress } from '../terminal/progress.ts'
-import { disklessNote, findBackup, isBackupPath, type StoredFile, syncFolders } from './folder.ts'
+import { disklessNote, findBackup, isBackupPath, type Stored, type StoredFile, syncFolders } from './folder.ts'
+import { restoreStore, volumesNote } from './store-backup.ts'
 
 const pieceBytes = 4 << 20
 /** What an empty volume may have. */
 const ofNobody: ReadonlySet<string> = new Set(['.lock', 'lock', 'lost+found'])
 
 interface RestoreFlags extends OutputFlags {
-  readonly dataDir: string
+  readonly dataDir?: string
+  readonly store?: string
   readonly allNodes?: boolean
 }
 
 export async function restore(folder: string, flags: RestoreFlags): Promise<void> {
+  const { dataDir, store } = flags
+  if ((dataDir === undefined) === (store === undefined))
+    throw new CliError(exitCodes.usage, 'give either --data-dir DIR or --store URL')
   const { path, manifest } = await findBackup(folder)
+  if ((manifest.store === undefined) !== (store === undefined)) {
+    const wanted = store === undefined ? 'an object store: give --store URL' : 'a data directory: give --data-dir DIR'
+    throw new CliError(exitCodes.usage, `${path} is the backup of ${wanted}`)
+  }
+  if (dataDir === undefined) return intoStore({ path, manifest }, store as string, flags)
   // An older state of one node, beside others that go by what it had promised since, would lose what was acknowledged.
   if (manifest.nodes > 1 && flags.allNodes !== true) {
     const whose = `this is the backup of node ${manifest.nodeId} of a cluster of ${manifest.nodes}`
     const instead = 'start that node with an empty directory, and the others bring it up to date'
     throw new CliError(exitCodes.runtime, `${whose}: ${instead}; if all nodes are lost, restore each with --all-nodes`)
   }
-  const target = resolve(flags.dataDir)
+  const target = resolve(dataDir)
   await makeDataDir(target)
   const lock = await lockDataDir(target)
   try {
@@ -46,15 +56,37 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
     await lock.release()
   }
   if (manifest.hasDisklessTopics === true) note(disklessNote)
+  await tell({ path, manifest }, 'dataDir', target, flags)
+  const start = `tidelog start --data-dir ${target}`
+  note(
+    manifest.nodes > 1
+      ? `this is node ${manifest.nodeId} of ${manifest.nodes}: restore the other nodes too, then start all within ten seconds, each with a list of them all in --peers (${start} --node-id ${manifest.nodeId} --peers …)`
+      : `start the broker with ${start}`,
+  )
+}
+
+async function intoStore(backup: Stored, url: string, flags: OutputFlags): Promise<void> {
+  await restoreStore(backup, url)
+  await tell(backup, 'store', url, flags)
+  const { isStateless, lacksVolumes } = backup.manifest.store ?? {}
+  if (lacksVolumes === true) note(volumesNote)
+  note(
+    isStateless === true
+      ? `start the nodes with --stateless --store ${url} and empty data directories`
+      : `start one node with --store ${url} --restore and an empty data directory`,
+  )
+}
+
+function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: string, flags: OutputFlags) {
   const bytes = manifest.files.reduce((sum, file) => sum + file.end, 0)
-  const row = { dataDir: target, backup: path, files: manifest.files.length, bytes }
-  await show(flags.output, {
+  const row = { [field]: target, backup: path, files: manifest.files.length, bytes }
+  return show(flags.output, {
     data: { ...row, takenAtMs: manifest.takenAtMs },
     names: () => [target],
     table: () =>
       tableOf<typeof row>(
         [
-          { title: 'data directory', of: each => each.dataDir },
+          { title: field === 'store' ? 'store' : 'data directory', of: () => target },
           { title: 'files', of: each => each.files, right: true },
           { title: 'size', of: each => bytesText(each.bytes), right: true },
           { title: 'as of', of: () => new Date(manifest.takenAtMs).toISOString() },
@@ -62,12 +94,6 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
         [row],
       ),
   })
-  const start = `tidelog start --data-dir ${target}`
-  note(
-    manifest.nodes > 1
-      ? `this is node ${manifest.nodeId} of ${manifest.nodes}: restore the other nodes too, then start all within ten seconds, each with a list of them all in --peers (${start} --node-id ${manifest.nodeId} --peers …)`
-      : `start the broker with ${start}`,
-  )
 }
 
 /** Clients may have seen what was written after the backup: the next start gives no number of that time again. */

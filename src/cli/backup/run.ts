@@ -33,11 +33,13 @@ import {
   isBackupPath,
   keepNewest,
   linkOrCopy,
+  type Made,
   type Manifest,
   type Stored,
   type StoredFile,
   Unfinished,
 } from './folder.ts'
+import { backUpStore, volumesNote } from './store-backup.ts'
 
 /** The broker may have to read a long file before it answers. */
 const answerMsMax = 120_000
@@ -58,19 +60,22 @@ interface Listed {
 
 export async function backup(
   folder: string,
-  flags: BrokerFlags & OutputFlags & { readonly keep?: number },
+  flags: BrokerFlags & OutputFlags & { readonly keep?: number; readonly store?: string; readonly cluster?: string },
 ): Promise<void> {
   const signal = interrupted()
-  // The broker may be on the same machine, and whoever asks it for something goes first.
-  lowerPriority(19)
   await fs.mkdir(folder, { recursive: true })
   const lock = await lockDataDir(folder).catch(error => {
     if (!(error instanceof TidelogError) || error.code !== 'DATA_DIR_IN_USE') throw error
     throw new CliError(exitCodes.runtime, `${folder} is in use, by another backup or as the data directory of a broker`)
   })
   try {
-    const made = await whileMomentsLast(folder, await brokerOf(flags), signal)
-    const removed = flags.keep === undefined ? [] : await keepNewest(folder, flags.keep)
+    const made =
+      flags.store === undefined
+        ? await whileMomentsLast(folder, await brokerOf(flags), signal)
+        : await backUpStore(folder, flags.store, flags.cluster ?? null, signal)
+    // An earlier backup may have the only copy of an object that the store has lost.
+    const lacksObjects = made.manifest.store !== undefined && made.damaged.length > 0
+    const removed = flags.keep === undefined || lacksObjects ? [] : await keepNewest(folder, flags.keep)
     await tell(made, removed, flags)
   } catch (error) {
     if (!signal.aborted) throw error
@@ -95,23 +100,24 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
       throw new CliError(exitCodes.unreachable, `${addressText(address)} does not respond like a broker; ${hint}`)
     }
     const fact = `${addressText(address)} is one address for a whole cluster, and a backup is of one node`
-    throw new CliError(exitCodes.usage, `${fact}; give each node’s own address with --brokers HOST:PORT`)
+    throw new CliError(
+      exitCodes.usage,
+      `${fact}; give each node’s own address with --brokers HOST:PORT, or the store of a stateless cluster with --store URL`,
+    )
   }
   const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
   throw new CliError(exitCodes.unreachable, `no broker responds at ${given.map(addressText).join(',')}; ${hint}`)
 }
 
-interface Made {
-  readonly path: string
-  readonly manifest: Manifest
-  readonly newBytes: number
-  readonly damaged: readonly string[]
-}
-
 async function whileMomentsLast(folder: string, address: Address, signal: AbortSignal): Promise<Made> {
   for (let moments = 1; ; moments++) {
     try {
-      return await withBroker(address, broker => backUp(folder, broker, signal), answerMsMax)
+      const made = await withBroker(address, broker => backUp(folder, broker, signal), answerMsMax)
+      if (!('statelessStore' in made)) return made
+      note(
+        `the cluster is stateless: backing up its object store ${made.statelessStore} (--store gives another URL for it)`,
+      )
+      return await backUpStore(folder, made.statelessStore, made.clusterId, signal)
     } catch (error) {
       if (!(error instanceof MomentLost)) throw error
       if (moments === momentsMax)
@@ -121,11 +127,18 @@ async function whileMomentsLast(folder: string, address: Address, signal: AbortS
   }
 }
 
-async function backUp(folder: string, broker: Asking, signal: AbortSignal): Promise<Made> {
+async function backUp(
+  folder: string,
+  broker: Asking,
+  signal: AbortSignal,
+): Promise<Made | { readonly statelessStore: string; readonly clusterId: string }> {
   const begun = await begin(broker)
   const { errorCode, refusal, backup: id, takenAtMs, clusterId, nodeId, nodes } = begun
   if (errorCode === clusterAuthorizationFailed) throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
   if (errorCode !== 0) throw new CliError(exitCodes.runtime, refusal ?? 'the broker rejected the request')
+  if (begun.statelessStore !== '') return begun
+  // The broker may be on the same machine, and its clients go first. The copy of a store must keep up with the cluster instead.
+  lowerPriority(19)
   try {
     const unfinished = await Unfinished.open(folder)
     const before = (await backupsIn(folder)).length === 0 ? null : await findBackup(folder)
@@ -171,7 +184,7 @@ async function backUp(folder: string, broker: Asking, signal: AbortSignal): Prom
 /** One that was interrupted a moment ago may not be over for the broker. */
 async function begin(broker: Asking) {
   for (let attempts = 1; ; attempts++) {
-    const begun = await broker.ask(beginBackupApi, 0, {}).catch(() => {
+    const begun = await broker.ask(beginBackupApi, 0, { canCopyStore: true }).catch(() => {
       throw new CliError(
         exitCodes.runtime,
         'this broker does not support backups: it is not tidelog, or an older release',
@@ -301,9 +314,14 @@ async function tell({ path, manifest, newBytes, damaged }: Made, removed: readon
       ),
   })
   if (manifest.hasDisklessTopics === true) note(disklessNote)
+  if (manifest.store?.lacksVolumes === true) note(volumesNote)
   if (removed.length > 0) note(`${counted(removed.length, 'older backup')} removed`)
   if (damaged.length === 0) return
   const shown = damaged.slice(0, 5).join(', ')
+  if (manifest.store !== undefined) {
+    const lacking = `${counted(damaged.length, 'object')} that the object store has lost: ${shown}`
+    throw new CliError(exitCodes.runtime, `the backup lacks ${lacking}; earlier backups are kept, and may have them`)
+  }
   throw new CliError(
     exitCodes.runtime,
     `the backup is complete, but contains ${counted(damaged.length, 'file')} that the broker has in a corrupt state: ${shown}; run tidelog inspect --check for details`,

@@ -25,7 +25,14 @@ import { type Refusal, StateHome } from '../state/topic-manager.ts'
 import type { TransactionAnswer } from './events.ts'
 import { MarkerSender } from './marker-sender.ts'
 import type { MarkerWriter } from './marker-writer.ts'
-import { describeTransaction, isListed, listed } from './queries.ts'
+import {
+  describeTransaction,
+  fatesOf,
+  isListed,
+  listed,
+  type OpenInPartition,
+  type TransactionFate,
+} from './queries.ts'
 import type {
   AddPartitionsAnswer,
   AddPartitionsRequest,
@@ -200,6 +207,21 @@ export class TransactionCoordinator implements AsyncDisposable {
     return left.map(each => parts.some(({ restored }) => restored.isCommitted(each)))
   }
 
+  /** Null unless this node coordinates all of `logs`, in these epochs or later ones: a former coordinator lacks the newest transactions. */
+  fatesOf(
+    logs: readonly { readonly index: number; readonly leaderEpoch: number }[],
+    open: readonly OpenInPartition[],
+  ): readonly TransactionFate[] | null {
+    const parts = this.#home.all().filter(part => part.isLoaded && !part.isClosed)
+    const epochs = new Map(parts.map(part => [part.place.index, part.place.leaderEpoch]))
+    if (this.#closing !== null || logs.some(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) < leaderEpoch))
+      return null
+    return fatesOf(
+      parts.flatMap(part => [...part.transactions()]),
+      open,
+    )
+  }
+
   /** Puts a marker into a partition that this node leads. */
   writeMarker(place: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {
     return this.#parts.markers.write(place, marker)
@@ -287,6 +309,7 @@ export class TransactionCoordinator implements AsyncDisposable {
           fail,
         }),
       markers: this.#markers,
+      place: () => ({ index, leaderEpoch: isOurs() ? store.leaderEpoch : -1 }),
       coordinatorEpoch: () => store.leaderEpoch,
       restored,
       answer: (request, answer) => this.#requests.answer(request, answer),

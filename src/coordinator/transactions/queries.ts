@@ -1,7 +1,9 @@
 /** What is told of transactions to those who look on. */
+import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { eachPartition } from './partition-sets.ts'
-import type { DescribedTransaction, ListedTransaction, ListFilter } from './requests.ts'
+import { CommitHistory } from './commit-history.ts'
+import { eachPartition, hasPartition } from './partition-sets.ts'
+import type { DescribedTransaction, ListedTransaction, ListFilter, TopicPartition } from './requests.ts'
 import { isDecided, type Transaction } from './state.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
@@ -38,6 +40,34 @@ export function isListed(filter: ListFilter, nowMs: number): (transaction: Trans
     if (durationMs >= 0 && nowMs - stored.startMs < durationMs) return false
     return pattern === null || pattern.test(transactionalId)
   }
+}
+
+/** A transaction as the leader of one of its partitions knows it. */
+export type OpenInPartition = EndedTransaction & TopicPartition
+
+export interface TransactionFate {
+  /** Of a transaction that its coordinator is going to end in that partition; otherwise -1. */
+  readonly timeoutMs: number
+  readonly isCommitted: boolean
+}
+
+/** One for each of `open`, in order. */
+export function fatesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionFate[] {
+  const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
+  for (const { stored } of transactions) {
+    if (stored === null) continue
+    for (const id of [stored.producerId, stored.previousProducerId]) if (wanted.has(id)) wanted.set(id, stored)
+  }
+  return open.map(one => {
+    const stored = wanted.get(one.producerId) ?? null
+    if (stored === null) return { timeoutMs: -1, isCommitted: false }
+    // The partition refuses the marker of an earlier epoch.
+    const isCurrent = stored.producerId !== one.producerId || stored.producerEpoch >= one.producerEpoch
+    if (isCurrent && hasPartition(stored.partitions, one)) return { timeoutMs: stored.timeoutMs, isCommitted: false }
+    const commits = new CommitHistory()
+    commits.note(stored)
+    return { timeoutMs: -1, isCommitted: commits.has(one) }
+  })
 }
 
 export function listed({ transactionalId, stored }: Transaction): ListedTransaction {

@@ -29,6 +29,8 @@ export interface TransactionPartParts {
   /** Makes the log, given what it asks of the transactions. */
   readonly log: (live: () => Iterable<Live<TransactionRecord>>) => StateLog<TransactionRecord>
   readonly markers: Pick<MarkerSender, 'send'>
+  /** Its partition of the topic. The epoch is -1 once another node leads that. */
+  readonly place: () => { readonly index: number; readonly leaderEpoch: number }
   /** The partition's leader epoch: by it other partitions know an old coordinator. */
   readonly coordinatorEpoch: () => number
   /** What came out of an object store. */
@@ -78,6 +80,10 @@ export class TransactionPart implements StatePart {
 
   get restored(): RestoredOutcomes {
     return this.#parts.restored
+  }
+
+  get place(): ReturnType<TransactionPartParts['place']> {
+    return this.#parts.place()
   }
 
   get size(): number {

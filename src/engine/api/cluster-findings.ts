@@ -12,12 +12,14 @@ const problemCodes = {
   NO_QUORUM: 'failing',
   RECORDS_LOST: 'failing',
   RECORDS_CORRUPT: 'failing',
+  OBJECTS_MISSING: 'failing',
   ROLE_MISSING: 'failing',
   VOLUME_NEEDED: 'failing',
   NO_LEADER: 'failing',
   RECORDS_OFFLINE: 'failing',
   TOO_FEW_IN_SYNC: 'failing',
   STORE_UNAVAILABLE: 'failing',
+  TRANSACTION_STUCK: 'failing',
   METADATA_BEHIND: 'degraded',
   STORE_STOPPED: 'degraded',
   STORE_UNREACHABLE: 'degraded',
@@ -36,6 +38,21 @@ export interface ClusterProblem {
   /** For programs; never changes its meaning. */
   readonly code: keyof typeof problemCodes
   readonly message: string
+}
+
+/** A problem that only one node knows of. Its message names no topic: a user may not be allowed to see them all. */
+export interface NodeProblem extends ClusterProblem {
+  /** The first few of `total`. */
+  readonly places: readonly { readonly topic: string; readonly text: string }[]
+  readonly total: number
+}
+
+/** With the places that are in these topics. A code of a later release counts as degraded. */
+export function withPlaces(problem: ClusterProblem | NodeProblem, topics: readonly { name: string }[]): ClusterProblem {
+  if (!('places' in problem)) return problem
+  const { code, message, places, total } = problem
+  const texts = places.filter(({ topic }) => topics.some(({ name }) => name === topic)).map(({ text }) => text)
+  return { code, message: `${message}${namesText(texts, total)}` }
 }
 
 /** Worth an operator's attention, and no reason to wait. */

@@ -29,7 +29,7 @@ export type BrokerEvent =
   | { readonly event: 'group'; readonly group: string; readonly news: GroupNews }
   /** The object store had no end of it. */
   | {
-      readonly event: 'transaction left open'
+      readonly event: 'transaction left open' | 'hanging transaction'
       readonly topic: string
       readonly partition: number
       readonly producerId: number

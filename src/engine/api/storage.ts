@@ -22,7 +22,7 @@ import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
-import type { ClusterProblem, Findings } from './cluster-findings.ts'
+import type { ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
 import type { DepartureService, Drain } from './departures.ts'
 import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
@@ -116,6 +116,7 @@ export interface Storage {
     readonly relayObjects?: RelayStore
     readonly problem: string | null
     readonly warning: string | null
+    missingObjects?(): readonly NodeProblem[]
   } | null
   readonly diskless?: { reachesStore(volume: string): Promise<boolean> } | null
   /** Left out where there can be neither an object store nor a restore. */
@@ -137,6 +138,10 @@ export interface Health {
   replicasDue(topic: Pick<Topic, 'name' | 'replicationFactor'>): number
   /** About the members of the cluster. */
   findings(): Findings
+  /** Adds a source of `ownProblems`. */
+  addProblems(source: () => readonly NodeProblem[]): void
+  /** What only this node knows of. */
+  ownProblems(): readonly NodeProblem[]
   /** The corrupt replicas of this node. */
   ownCorruption(): CorruptionReport
   /** This node started from a backup, and has not yet corrected what the metadata says of its replicas. */

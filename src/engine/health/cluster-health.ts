@@ -15,6 +15,7 @@ import {
   type ClusterProblem,
   type Findings,
   metadataBehind,
+  type NodeProblem,
   servicesFailing,
   storeStopped,
 } from '../api/cluster-findings.ts'
@@ -53,6 +54,7 @@ export class ClusterHealth implements Health {
   readonly census: ReplicaCensus
   readonly departures: Departures
   readonly #parts: ClusterHealthParts
+  readonly #sources: (() => readonly NodeProblem[])[] = []
   readonly #expected = new Map<string, number>()
   /** What holds and has been logged. */
   #logged: ReadonlySet<string> = new Set()
@@ -113,10 +115,19 @@ export class ClusterHealth implements Health {
         ...storeUnreachable(node),
         ...servicesFailing(node.peer.nodeId, this.serviceFailures),
         ...ofTakeovers,
+        ...this.ownProblems(),
         ...sharing.problems,
       ],
       notes: [...notes, ...failing, ...sizeNotes(node.metadata), ...sharing.notes],
     }
+  }
+
+  addProblems(source: () => readonly NodeProblem[]): void {
+    this.#sources.push(source)
+  }
+
+  ownProblems(): readonly NodeProblem[] {
+    return [...(this.#parts.storage.archive?.missingObjects?.() ?? []), ...this.#sources.flatMap(source => source())]
   }
 
   ownCorruption(): CorruptionReport {
@@ -150,7 +161,8 @@ export class ClusterHealth implements Health {
         : [],
     )
     const failing = responses.flatMap(([nodeId, health]) => servicesFailing(nodeId, health?.serviceFailures ?? []))
-    const nodeProblems = [...storeProblems, ...waiting, ...restoring, ...failing]
+    const others = responses.flatMap(([, health]) => (health?.problems ?? []) as readonly NodeProblem[])
+    const nodeProblems = [...others, ...storeProblems, ...waiting, ...restoring, ...failing]
     return { corruption: this.#corruptionWith(replicas), nodeProblems }
   }
 

@@ -21,6 +21,7 @@ import {
   namesText,
   nodesText,
   statusOf,
+  withPlaces,
 } from '../api/cluster-findings.ts'
 import { type Drain, drainText } from '../api/departures.ts'
 import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
@@ -102,9 +103,12 @@ export async function viewCurrentCluster(
   const isCurrent = storage.quorum().leaderId >= 0 && (await storage.catchUp())
   const view = viewCluster(storage, topics(), affectedMax, corruption)
   const behind = isCurrent || view.problems.some(mayBeOld) ? [] : [metadataBehind(storage.nodeId)]
-  const problems = gravestFirst([...view.problems, ...nodeProblems, ...behind])
+  const problems = gravestFirst([...view.problems, ...named(nodeProblems, topics(), affectedMax), ...behind])
   return { ...view, status: statusOf(problems), problems }
 }
+
+const named = (problems: readonly ClusterProblem[], topics: readonly Topic[], affectedMax: number) =>
+  problems.map(problem => withPlaces(problem, affectedMax > 0 ? topics : []))
 
 /** It counts as under-replicated, and no node is to blame. */
 const onVolume: Lack = { ...nothing }
@@ -154,7 +158,7 @@ export function viewCluster(
     ...(leaderId < 0 ? [noQuorum] : []),
     ...survey.problems(),
     ...corruptionProblems(corruption, affectedMax > 0),
-    ...ofMembers.problems,
+    ...named(ofMembers.problems, topics, affectedMax),
   ])
   return {
     status: statusOf(problems),

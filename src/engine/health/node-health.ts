@@ -20,10 +20,14 @@ import {
   tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
+import type { NodeProblem } from '../api/cluster-findings.ts'
 import { type AskNode, peerApi, peerTable } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
 const responseMsMax = 3000
+
+const place = struct({ topic: string, text: string })
+const problem = struct({ code: string, message: string, places: array(place), total: int32 })
 
 export const nodeHealthApi = peerApi(
   'NodeHealth',
@@ -45,6 +49,7 @@ export const nodeHealthApi = peerApi(
       storeProblem: nullableString,
       isRestoring: bool,
       waitsForStore: tagged(0, 0, bool, false),
+      problems: tagged(10, 0, array(problem), []),
       reachesStore: tagged(20, 0, bool, false),
       serviceFailures: tagged(30, 0, array(string), []),
     },
@@ -59,6 +64,7 @@ export interface NodeHealth {
   readonly isRestoring: boolean
   /** Its producers of stored topics have waited long for the object store. */
   readonly waitsForStore: boolean
+  readonly problems: readonly (Omit<NodeProblem, 'code'> & { readonly code: string })[]
   readonly serviceFailures: readonly string[]
 }
 

@@ -25,7 +25,7 @@ function decisionOf(nodeId: number, states: string, more: Partial<Situation> = {
   const self = factsOf(all[nodeId - 1] as string)
   const founders = [1, 2, 3] as NodeId[]
   const situation = { nodeId: nodeId as NodeId, self, waitedMs: 3000, founders, removed: [], neighbors, stored }
-  return decide({ ...situation, ...more }).do
+  return decide({ ...situation, isSilent: true, ...more }).do
 }
 
 for (const [states, expected] of [
@@ -53,6 +53,11 @@ test('a restart waits for nodes that are not founders to connect; a new cluster 
   assert.equal(decisionOf(1, 'empty empty empty', { waitedMs: 0 }), 'wait')
   assert.equal(decisionOf(1, 'empty empty empty', { waitedMs: 0, stored: null }), 'restart')
   assert.equal(decisionOf(1, 'empty! empty! -', { stored: null }), 'wait')
+})
+
+test('a restart waits until the store is silent; a join does not', () => {
+  assert.equal(decisionOf(1, 'empty! empty! empty!', { isSilent: false }), 'wait')
+  assert.equal(decisionOf(1, 'fenced empty led', { isSilent: false }), 'join')
 })
 
 test('a controller of an earlier era is not joined, and one that the store lacks means a wrong store', () => {

@@ -2,7 +2,8 @@
  * What a stateless node without a controller does: join the nodes that have one, restart the cluster from the object store, or wait.
  *
  * A restart fences every older era, so a wrong decision costs a pause and no record. The rules only have to make restarts rare, and let
- * one happen whenever a majority of the founders (`--peers`) can reach each other. Founders that the cluster has removed are not waited for.
+ * one happen whenever a majority of the founders (`--peers`) can reach each other and no controller writes to the store. Founders
+ * that the cluster has removed are not waited for.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Neighbor, StatelessFacts } from '../../io/network.ts'
@@ -33,6 +34,8 @@ export interface Situation {
   readonly neighbors: readonly Neighbor[]
   /** Null for an empty store. */
   readonly stored: StoredCluster | null
+  /** The heartbeat of that era has stopped (`objects/heartbeat.ts`), or the operator has said not to wait for that. */
+  readonly isSilent: boolean
 }
 
 export type Decision =
@@ -77,7 +80,7 @@ function hasQuorum(founders: readonly NodeId[], left: readonly NodeId[], absent:
 }
 
 function restartOrWait(situation: Situation, others: readonly Other[]): Decision {
-  const { nodeId, self, waitedMs, founders, removed, stored } = situation
+  const { nodeId, self, waitedMs, founders, removed, stored, isSilent } = situation
   if (!founders.includes(nodeId)) {
     const until = 'a node of the cluster must have a controller'
     return wait(self.isOverdue ? `${until}; if all nodes with --peers are gone for good, ${wayOut}` : until)
@@ -100,14 +103,16 @@ function restartOrWait(situation: Situation, others: readonly Other[]): Decision
     return wait('the other nodes may still have or elect a controller')
   // Two clusters that share a store would take it from each other in turns.
   const candidates = present.filter(({ phase }) => phase !== 'fenced').map(one => one.nodeId)
-  if (candidates.length === 0) {
-    return wait(
-      'the cluster was restarted from its store by nodes that cannot be reached; restart this node to take it back',
-    )
-  }
+  if (candidates.length === 0) return wait(standingDown)
   const first = Math.min(...candidates)
-  return first === nodeId ? { do: 'restart' } : wait(`node ${first} is about to start the cluster`)
+  if (first !== nodeId) return wait(`node ${first} is about to start the cluster`)
+  return isSilent || stored === null ? { do: 'restart' } : wait(watchingStore)
 }
+
+export const watchingStore = 'checking that no other cluster writes to the object store'
+export const standingDown =
+  'this cluster has continued from its object store on nodes that cannot be reached, so this node stands down; ' +
+  'to continue here instead, stop those nodes and restart this one, or restart it once with --take-over'
 
 const wait = (until: string): Decision => ({ do: 'wait', until })
 const refuse = (why: string): Decision => ({ do: 'refuse', why })

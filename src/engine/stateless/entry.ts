@@ -10,25 +10,27 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
-import type { Neighbors, StatelessFacts } from '../../io/network.ts'
+import { type Clock, sleep, type Timer } from '../../io/clock.ts'
+import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import { HeartbeatWatch, keepBeating, lookMs } from '../../objects/heartbeat.ts'
 import { mustFence, rounds } from '../../objects/journal/only-new.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import type { RestoreIo } from '../../objects/restore-io.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { withSecondAttempts } from '../../objects/second-attempts.ts'
-import { type Decision, decide, listenMs, overdueMs, type StoredCluster } from './decision.ts'
+import { type Decision, decide, listenMs, overdueMs, type StoredCluster, watchingStore } from './decision.ts'
 import { emptyDirectory, statelessIdentity } from './directory.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 import { findCluster, foundCluster, mustBeStateless, storedCluster } from './store.ts'
 
 /**
  * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `older`: the
- * store has more of this era than the controller, as after a start from a backup. `outdated`: any other reason.
+ * store has more of this era than the controller, as after a start from a backup. `silent`: its era has no controller any more,
+ * and the node has watched the store for that. `outdated`: any other reason.
  */
-export type Discard = 'outdated' | 'fenced' | 'older'
+export type Discard = 'outdated' | 'fenced' | 'older' | 'silent'
 
 export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
   readonly store: ObjectStore
@@ -41,6 +43,8 @@ export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isState
   readonly named: string | null
   /** Set by the previous run of this process. */
   readonly discard: Discard | null
+  /** It restarts the cluster without waiting for the store to be silent. */
+  readonly takesOver: boolean
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly info: (message: string) => void
@@ -50,6 +54,9 @@ export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isState
 
 /** With `join` the directory is empty, and the node still has to become a member. */
 export type Entry = { readonly identity: NodeIdentity } | { readonly join: StoredCluster }
+
+/** `directStore` makes each request once, as the heartbeat needs. */
+type Parts = EntryParts & { readonly directStore: ObjectStore }
 
 const roundMs = 200
 const storeRetryMsMax = 1000
@@ -76,7 +83,27 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
   }
   await emptyDirectory(disk)
   if (neighbors !== null) return new EmptyNode(parts, neighbors, identity).enter()
-  return { identity: await restart(parts, identity?.clusterId ?? (await findCluster(store, named, null))) }
+  const clusterId = identity?.clusterId ?? (await findCluster(store, named, null))
+  if (clusterId !== null && !parts.takesOver) await mustFallSilent(parts, clusterId)
+  return { identity: await restart(parts, clusterId) }
+}
+
+/** A standalone node has no cluster to join. If it waited on, it would take the store at the next pause of the cluster that runs. */
+async function mustFallSilent({ store, clock, signal, onWait }: Parts, clusterId: ClusterId): Promise<void> {
+  let watch = new HeartbeatWatch(store, clock, await storedCluster(store, clusterId))
+  for (; (await watch.look()) !== 'running'; await sleep(clock, lookMs)) {
+    signal.throwIfAborted()
+    if (watch.pulse === 'silent') {
+      const stored = await storedCluster(store, clusterId)
+      if (stored.era === watch.era) return
+      watch = new HeartbeatWatch(store, clock, stored)
+    }
+    onWait(watchingStore)
+  }
+  throw new TidelogError(
+    'CONFIG',
+    'the cluster in the object store is running on other nodes; add this node to it with --join, or choose another --store. To continue here instead, stop those nodes, or start once with --take-over',
+  )
 }
 
 /** For a node that knows its id; a node with `--join` gets it from the cluster. */
@@ -94,7 +121,7 @@ export async function identityOf(
   })
 }
 
-function withRetries(parts: EntryParts): EntryParts {
+function withRetries(parts: EntryParts): Parts {
   const { clock, signal } = parts
   let said = ''
   const onWait = (until: string) => {
@@ -109,26 +136,34 @@ function withRetries(parts: EntryParts): EntryParts {
     await sleep(clock, Math.min(waitMs, storeRetryMsMax))
     signal.throwIfAborted()
   })
-  return { ...parts, store, racing, onWait }
+  return { ...parts, store, racing, directStore: parts.store, onWait }
 }
 
 class EmptyNode {
-  readonly #parts: EntryParts
+  readonly #parts: Parts
   readonly #neighbors: Neighbors
   /** The era of a directory that was older than the store; otherwise -1. */
   readonly #olderEra: number
   readonly #removed: RemovedNodes
   #clusterId: ClusterId | null
   #stored: StoredCluster | null = null
+  #heartbeat: HeartbeatWatch | null = null
+  /** Other nodes have run the cluster. This one may join them, and never restarts the cluster. */
+  #isFenced: boolean
   #hasAskedStore = false
   #sinceMs: number
 
-  constructor(parts: EntryParts, neighbors: Neighbors, before: NodeIdentity | null) {
+  constructor(parts: Parts, neighbors: Neighbors, before: NodeIdentity | null) {
     this.#parts = parts
     this.#neighbors = neighbors
     this.#removed = new RemovedNodes(parts.store, parts.clock)
     this.#clusterId = before?.clusterId ?? null
     this.#olderEra = parts.discard === 'older' && before !== null ? before.statelessEra : -1
+    this.#isFenced = parts.discard === 'fenced'
+    if (parts.discard === 'silent' && before !== null) {
+      const silent = { clusterId: before.clusterId, era: before.statelessEra }
+      this.#heartbeat = new HeartbeatWatch(parts.store, parts.clock, silent, true)
+    }
     this.#sinceMs = parts.clock.monotonicMs()
   }
 
@@ -162,13 +197,17 @@ class EmptyNode {
     const { founders } = this.#neighbors
     this.#neighbors.describe(this.#facts)
     const neighbors = await this.#neighbors.survey()
-    const decideNow = async () => {
+    const decideNow = async (): Promise<Decision> => {
       const stored = this.#stored
+      const isSilent = await this.#isSilent(neighbors)
+      // Joining the other nodes would bring back the old metadata that they share.
+      if (stored?.era === this.#olderEra && !this.#isFenced)
+        return isSilent ? { do: 'restart' } : { do: 'wait', until: watchingStore }
       const isLed = neighbors.some(({ stateless }) => stateless?.phase === 'led' && stateless.era === stored?.era)
       if (stored !== null && !isLed && this.#waitedMs >= listenMs)
         await this.#removed.update(stored.clusterId, nodeId, founders, neighbors)
-      const removed = this.#removed.nodeIds
-      return decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, removed, neighbors, stored })
+      const ofStore = { stored, isSilent, removed: this.#removed.nodeIds }
+      return decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, neighbors, ...ofStore })
     }
     // The restart by another node is given time to show.
     if (neighbors.some(({ stateless }) => stateless?.phase === 'restoring')) this.#sinceMs = clock.monotonicMs()
@@ -183,8 +222,25 @@ class EmptyNode {
     this.#stored = this.#clusterId === null ? null : await storedCluster(store, this.#clusterId)
     if (this.#hasAskedStore && (this.#stored?.era ?? 0) > before) this.#sinceMs = clock.monotonicMs()
     this.#hasAskedStore = true
-    // Joining the other nodes would bring back the old metadata that they share.
-    return this.#stored?.era === this.#olderEra ? { do: 'restart' } : decideNow()
+    return decideNow()
+  }
+
+  /** The watch runs beside the other waits, so it adds little to a restart. */
+  async #isSilent(neighbors: readonly Neighbor[]): Promise<boolean> {
+    const { store, clock, nodeId, takesOver } = this.#parts
+    const stored = this.#stored
+    if (stored === null || takesOver) return true
+    const mayRestart = this.#neighbors.founders.includes(nodeId) || stored.era === this.#olderEra
+    // That heartbeat is no stranger's.
+    const isOfNeighbor = neighbors.some(({ stateless }) => stateless?.phase === 'restoring')
+    if (this.#isFenced || !mayRestart || isOfNeighbor) {
+      this.#heartbeat = null
+      return false
+    }
+    if (this.#heartbeat?.era !== stored.era) this.#heartbeat = new HeartbeatWatch(store, clock, stored)
+    const pulse = await this.#heartbeat.look()
+    this.#isFenced = pulse === 'running'
+    return pulse === 'silent'
   }
 
   get #waitedMs(): number {
@@ -192,13 +248,13 @@ class EmptyNode {
   }
 
   get #facts(): StatelessFacts {
-    const phase = this.#parts.discard === 'fenced' ? 'fenced' : 'empty'
+    const phase = this.#isFenced ? 'fenced' : 'empty'
     return { era: this.#stored?.era ?? 0, phase, isOverdue: this.#waitedMs >= overdueMs }
   }
 }
 
 /** `stored`: null for an empty store. */
-async function restart(parts: EntryParts, stored: ClusterId | null): Promise<NodeIdentity> {
+async function restart(parts: Parts, stored: ClusterId | null): Promise<NodeIdentity> {
   const { store, disk, random, clock, nodeId, info } = parts
   const clusterId = stored ?? randomId(random)
   await mustFence(parts, stored === null ? rounds.thorough : rounds.quick)
@@ -209,11 +265,13 @@ async function restart(parts: EntryParts, stored: ClusterId | null): Promise<Nod
     isWhole = false
     parts.warn(message)
   }
-  const { topics, volumes } = await restoreDisk(
-    { ...parts, warn, nowMs: clock.nowMs(), isStateless: true },
-    clusterId,
-    nodeId,
-  )
+  // A restore may take longer than others wait for a heartbeat.
+  let beating: Timer | undefined
+  const onClaimed = (era: number) => {
+    beating = keepBeating({ store: parts.directStore, clock, nodeId }, { clusterId, era })
+  }
+  const io = { ...parts, warn, onClaimed, nowMs: clock.nowMs(), isStateless: true }
+  const { topics, volumes } = await restoreDisk(io, clusterId, nodeId).finally(() => beating?.cancel())
   const missing = topics.reduce((sum, topic) => sum + topic.missing, 0)
   const whole =
     volumes.length > 0 ? `the newest records follow from the volumes ${volumes.join(', ')}` : 'nothing missing'

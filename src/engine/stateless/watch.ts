@@ -2,22 +2,23 @@
  * Watches a running stateless node for the moment at which its directory is of no use any more: the store has a later era, or the cluster
  * has lost its majority and this node is to restart it. The owner then closes the node, and enters again (`entry.ts`).
  *
- * No record depends on this watch. The metadata log and the seals of journals fence an old era at once.
+ * It also puts the controller's heartbeat into the store. No record depends on this watch. The metadata log and the seals of journals fence an old era at once.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { HeartbeatWatch, keepBeating } from '../../objects/heartbeat.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { Engine } from '../engine.ts'
 import { AbsentNodes } from './absent-nodes.ts'
-import { decide, overdueMs } from './decision.ts'
+import { decide, overdueMs, type StoredCluster } from './decision.ts'
 import type { Discard } from './entry.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 
 export interface WatchParts {
   readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'archive'>
-  readonly store: Pick<ObjectStore, 'list' | 'get'>
+  readonly store: Pick<ObjectStore, 'list' | 'get' | 'put'>
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
   readonly clock: Clock
@@ -36,6 +37,9 @@ export class StatelessWatch {
   readonly #absent = new AbsentNodes()
   readonly #removed: RemovedNodes
   readonly #unlisten: () => void
+  readonly #beating: Timer
+  /** Of a founder without a controller. */
+  #heartbeat: HeartbeatWatch | null = null
   #leaderlessSinceMs: number | null
   #listedMs: number
   #timer: Timer | null = null
@@ -47,6 +51,10 @@ export class StatelessWatch {
     this.#listedMs = parts.clock.monotonicMs()
     this.#leaderlessSinceMs = this.#listedMs
     this.#unlisten = parts.engine.onChange(() => this.#describe())
+    const { node, nodeId, archive } = parts.engine
+    // A controller that has not found the store to be its own, as after a start from a backup, must not keep others from it.
+    const isWanted = () => node.isLeader && !node.isOver && archive?.copies.isOpen === true
+    this.#beating = keepBeating({ ...parts, nodeId }, this.#era, isWanted)
     this.#describe()
     this.#schedule()
   }
@@ -54,7 +62,13 @@ export class StatelessWatch {
   close(): void {
     this.#isClosed = true
     this.#unlisten()
+    this.#beating.cancel()
     this.#timer?.cancel()
+  }
+
+  get #era(): StoredCluster {
+    const { clusterId, statelessEra: era } = this.#parts.engine.identity
+    return { clusterId, era }
   }
 
   #schedule(): void {
@@ -77,6 +91,9 @@ export class StatelessWatch {
     if (others.some(one => one.clusterId === clusterId && one.lostDisks.includes(diskId))) {
       return this.#discard('outdated', 'the cluster has removed this node while it was away')
     }
+    const watches = this.#waitedMs >= checkMs && neighbors?.founders.includes(engine.nodeId) === true
+    this.#heartbeat = watches ? (this.#heartbeat ?? new HeartbeatWatch(store, clock, this.#era)) : null
+    await this.#heartbeat?.look()
     if (this.#waitedMs >= overdueMs)
       await this.#removed.update(clusterId, engine.nodeId, neighbors?.founders ?? [], others)
     if (!this.#hasReasonToList(others) && !this.#isToRestart(others)) return
@@ -88,7 +105,7 @@ export class StatelessWatch {
     } else if (engine.archive?.copies.isOlder === true) {
       this.#discard('older', 'the data directory is older than the object store, and the cluster restarts from there')
     } else if (this.#isToRestart(others)) {
-      this.#discard('outdated', 'the cluster has lost its majority, and restarts from its object store')
+      this.#discard('silent', 'the cluster has lost its majority, and restarts from its object store')
     }
   }
 
@@ -104,9 +121,9 @@ export class StatelessWatch {
     const { engine, neighbors } = this.#parts
     const self = this.#describe()
     if (neighbors === null || !self.isOverdue) return false
-    const stored = { clusterId: engine.identity.clusterId, era: engine.identity.statelessEra }
+    const ofStore = { stored: this.#era, isSilent: this.#heartbeat?.pulse === 'silent', removed: this.#removed.nodeIds }
     const situation = { nodeId: engine.nodeId, self, waitedMs: this.#waitedMs, founders: neighbors.founders }
-    return decide({ ...situation, removed: this.#removed.nodeIds, neighbors: others, stored }).do === 'restart'
+    return decide({ ...situation, ...ofStore, neighbors: others }).do === 'restart'
   }
 
   #describe(): StatelessFacts {

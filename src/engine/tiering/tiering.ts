@@ -20,6 +20,7 @@ import { completePart, endTimesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
 import { askAgain } from '../../objects/retry.ts'
 import { withSecondAttempts } from '../../objects/second-attempts.ts'
+import type { NodeProblem } from '../api/cluster-findings.ts'
 import { within } from '../api/deadline.ts'
 import type { Sweeping } from '../api/services.ts'
 import { Cleaner } from './cleaner.ts'
@@ -27,6 +28,7 @@ import { Leaver } from './disablement.ts'
 import { isClosed, Lifetime } from './lifetime.ts'
 import { Releaser } from './local-retention.ts'
 import { MetadataCopies, type MetadataCopiesParts } from './metadata-snapshots.ts'
+import { MissingObjects } from './missing-objects.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
 import { RelayObjects } from './relay-objects.ts'
 import { Scrubber } from './scrub.ts'
@@ -67,6 +69,7 @@ export class Archive {
   otherWarning: () => string | null = () => null
   readonly #options: ArchiveOptions
   readonly #life: Lifetime
+  readonly #missing: MissingObjects
   readonly #meter: StoreMeter
   readonly #tasks: ArchiveTask[]
   readonly #timers = new Set<Timer>()
@@ -110,7 +113,9 @@ export class Archive {
       isOpen: () => this.copies.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
+    this.#missing = new MissingObjects(this.parts)
     this.#tasks = [
+      this.#missing,
       new UploadOrders(this.parts, this.uploader),
       this.uploader,
       new Releaser(this.parts, this.copies, named => scrubber.suspect(named)),
@@ -205,6 +210,10 @@ export class Archive {
   /** Why nothing is done in the store, for whoever runs the node; null when all is well. */
   get problem(): string | null {
     return this.copies.problem
+  }
+
+  missingObjects(): readonly NodeProblem[] {
+    return this.#missing.problems()
   }
 
   /** Why requests to the store fail; null while they succeed. */

@@ -10,7 +10,8 @@
 import { TidelogError } from '../../base/errors.ts'
 import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
-import { partitionKey } from '../../chain/segment.ts'
+import { type Partition, partitionKey } from '../../chain/segment.ts'
+import { givenUp, withSegment } from '../../cluster/chain-changes.ts'
 import { diskless } from '../../cluster/commands.ts'
 import { type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
 import { skippedBetween } from '../../cluster/lives.ts'
@@ -19,6 +20,7 @@ import { decodeMetadata, encodeMetadata, metadataFile, toFile } from '../../clus
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { saveWhole } from '../../log/whole-file.ts'
+import { missingAdvice, missingLines, missingRanges, type NamedRange, segmentToRead } from '../inventory.ts'
 import { takeInJournals } from '../journal/restore-journals.ts'
 import { type ClusterId, claimKey } from '../keys.ts'
 import { listMetadata } from '../metadata-folder.ts'
@@ -42,13 +44,17 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   const { store, disk, random } = io
   const identity = { ...newIdentity(random, 0 as NodeId), clusterId: clusterId as TopicId }
   const era = await claimEra(store, clusterId, { diskId: identity.diskId, isOurs: () => false })
+  io.onClaimed?.(era)
   const { copy, key, state } = await newestState(io, clusterId, era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
   // No life has this incarnation: the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
   let names = 0
   const taking = { ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }
+  const looking = missingRanges(store, clusterId, state)
+  looking.catch(() => {})
   await takeInJournals(taking, state)
+  settleMissing(io, state, await looking)
   const kept = await takeInAll(taking, state)
   const { metadata, incarnation, topics } = restoredMetadata(state, {
     ...self,
@@ -81,6 +87,22 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   })
   const closed = [...metadata.journals.records.values()].filter(journal => journal.state === 'closed')
   return { nodeId: self.nodeId, era, topics, volumes: [...new Set(closed.map(journal => journal.store))] }
+}
+
+/** One missing object does not keep a cluster down. Its segment stays as it is, so that it can be put back, unless the loss is accepted. */
+function settleMissing({ warn, acceptDataLoss, isStateless = false }: RestoreIo, state: Metadata, found: NamedRange[]) {
+  const missing = found.filter(one => segmentToRead(state, one) !== undefined)
+  if (missing.length === 0) return
+  for (const line of missingLines(missing)) warn(line)
+  if (acceptDataLoss !== true) return warn(`consumers stop at these offsets; ${missingAdvice(isStateless)}`)
+  for (const one of missing) {
+    const segment = segmentToRead(state, one)
+    if (segment === undefined) continue
+    const rest = givenUp({ ...segment, archive: segment.archive.filter(({ base }) => base < one.range.base) })
+    const partition = withSegment(state.partition(one.partition) as Partition, rest)
+    state.putPartitions([{ id: one.partition, partition }])
+  }
+  warn('the records from these offsets to the ends of their segments are lost')
 }
 
 /** Rejects with `REFUSED` where somebody else claims one at the same time. */

@@ -12,13 +12,16 @@ import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.t
 import { StoredOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
-import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
+import { firstEntry, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
+import { heartbeatKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
+import { listLogAfter } from '../../objects/metadata-log.ts'
 import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
 import { firstWaitMs, needsOperator, retryingStore } from '../../objects/retry.ts'
+import { newestEra } from '../../objects/store-ownership.ts'
 import { whileAlive } from '../../platform/clock.ts'
 import { volumeOf } from '../../platform/store/open.ts'
 import type { Logger } from '../logging/log.ts'
@@ -83,7 +86,7 @@ async function restore(parts: RestoreParts): Promise<void> {
   const { copies } = await listMetadata(store, clusterId)
   if (copies.length === 0) throw nothingThere(`of cluster ${topicIdText(clusterId as TopicId)}`)
   if (settings.cluster !== null) await refuseIfAlive(settings.cluster, clusterId, parts)
-  if (!settings.takeOver) await refuseIfBusy(clusterId, new Set(copies.map(({ key }) => key)), parts)
+  if (!settings.takeOver) await refuseIfBusy(clusterId, parts)
   onWait("scanning the cluster's data in the object store")
   const warn = (message: string) => log.warn({ component: 'restore' }, message)
   const io = {
@@ -136,13 +139,14 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts
   }
 }
 
-/** A copy that comes while we look is of a node that lives. */
-async function refuseIfBusy(clusterId: string, before: ReadonlySet<string>, parts: RestoreParts): Promise<void> {
+/** A snapshot, a part of the metadata log or a heartbeat that comes during the wait is of a node that runs. */
+async function refuseIfBusy(clusterId: string, parts: RestoreParts): Promise<void> {
   const { settings, store, clock, onWait, signal, log } = parts
   const waitMs = intervalsWaited * settings.broker.settings.archive.metadataMs
   const what = `waiting ${Math.ceil(waitMs / 1000)} s to check whether the cluster is still running elsewhere; --take-over skips this check`
   log.info({ component: 'restore' }, what)
   onWait(what)
+  const before = await newestWrites(store, clusterId)
   const untilMs = clock.monotonicMs() + waitMs
   await whileAlive(async () => {
     while (clock.monotonicMs() < untilMs) {
@@ -150,13 +154,22 @@ async function refuseIfBusy(clusterId: string, before: ReadonlySet<string>, part
       await sleep(clock, Math.min(250, Math.max(1, untilMs - clock.monotonicMs())))
     }
   })
-  const { copies } = await listMetadata(store, clusterId)
-  const put = copies.find(({ key }) => !before.has(key))
-  if (put === undefined) return
+  const after = await newestWrites(store, clusterId)
+  if (after.marks.every(mark => before.marks.includes(mark))) return
   throw new TidelogError(
     'CONFIG',
-    `node ${put.nodeId} of the cluster is running, and has just written to the store: stop it, or restore anyway with --take-over`,
+    `node ${after.nodeId} of the cluster is running, and has just written to the store: stop it, or restore anyway with --take-over`,
   )
+}
+
+/** Each controller begins with a snapshot, so the newest one names the writer. */
+async function newestWrites(store: ObjectStore, clusterId: string) {
+  const found = await listMetadata(store, clusterId)
+  const newest = found.copies.at(-1)
+  const log = newest === undefined ? [] : await listLogAfter(store, clusterId, newest)
+  const beat = await firstEntry(store, heartbeatKey(clusterId, newestEra(found)))
+  const marks = [...found.copies, ...log].map(({ key }) => key)
+  return { nodeId: newest?.nodeId, marks: beat === null ? marks : [...marks, `heartbeat at ${beat.changedMs}`] }
 }
 
 function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }: Restored): void {

@@ -95,6 +95,7 @@ const messages: Readonly<Record<string, string>> = {
   'producers expired': 'the state of inactive producers expired',
   'topic unknown': 'deleted the local data of a topic that the cluster does not have',
   'transaction left open': 'ended a transaction that has no marker in the object store',
+  'hanging transaction': 'ended a transaction whose marker or coordinator state was lost',
 }
 
 function clusterLine(event: ClusterEvent): Line {

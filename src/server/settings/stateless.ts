@@ -10,21 +10,16 @@ export const statelessDefaults: readonly GivenSetting[] = [
 interface Given {
   readonly store: StorePlace | null
   readonly shards: number | undefined
-  readonly takeOver: boolean | undefined
   readonly journalDir?: string | undefined
 }
 
 /** A sentence for each. */
-export function statelessProblems(
-  { store, shards = 1, takeOver, journalDir }: Given,
-  configs: BrokerConfigs,
-): string[] {
+export function statelessProblems({ store, shards = 1, journalDir }: Given, configs: BrokerConfigs): string[] {
   const flush = configs.given.get('tidelog.flush')
   const problems: [boolean, string][] = [
     [store === null || store.kind === 'off', 'keeps everything in an object store: add --store URL'],
     [shards > 1, 'runs one node with one data directory: leave out --shards, and give --data-dir once'],
     [journalDir !== undefined, 'has its journal in the object store: leave out --journal-dir'],
-    [takeOver === true, 'takes over its store by itself: leave out --take-over'],
     [flush !== 'store', `allows only diskless topics: leave out tidelog.flush=${flush}`],
   ]
   return problems.flatMap(([isSo, sentence]) => (isSo ? [`--stateless ${sentence}.`] : []))

@@ -12,7 +12,7 @@ import { SimulatedBucket } from '../fakes/object-store.ts'
 import { Scheduler } from '../fakes/scheduler.ts'
 import { inFull } from '../single/world.ts'
 import { Joiner } from './joiner.ts'
-import { Machine } from './machine.ts'
+import { Machine, type MachineParts } from './machine.ts'
 import { drawPlan, type Plan, type Wishes } from './plan.ts'
 import { zones } from './relay/traffic.ts'
 
@@ -67,11 +67,12 @@ export class NodesCluster {
     this.clusterId = randomId(prng)
     this.links = new Links(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
     this.bucket = hasStore ? this.#newBucket() : null
-    for (const nodeId of nodeIds) this.#machines.set(nodeId, this.#newMachine(nodeId))
+    for (const nodeId of nodeIds) this.#machines.set(nodeId, this.newMachine(nodeId))
     for (const [i, role] of (this.plan.roles ?? []).entries()) this.machine(i + 1).role = role
   }
 
-  #newMachine(nodeId: NodeId): Machine {
+  /** It is not yet one of `machines`. */
+  newMachine(nodeId: NodeId, own: Partial<MachineParts> = {}): Machine {
     const { slowness, tuning, scrub, settings, hasStore } = this.plan
     const rack = this.plan.wishes.hasZones === true ? (zones[(nodeId - 1) % zones.length] as string) : ''
     const configs = brokerConfigs({
@@ -94,6 +95,7 @@ export class NodesCluster {
       onEvent: event => {
         for (const listener of this.eventListeners) listener(nodeId, event)
       },
+      ...own,
     })
     machine.rack = rack
     if (this.hasOneAddress) machine.advertisedHost = 'balancer'
@@ -113,7 +115,8 @@ export class NodesCluster {
           this.count(`store: ${kind}`)
           this.scheduler.note(`store ${kind}`, key, bytes, 0)
         },
-        onMisuse: what => this.broken('misuse of the store', what),
+        // Only the heartbeat is overwritten.
+        onMisuse: what => void (/^\w{32}\/h\//.test(what) || this.broken('misuse of the store', what)),
       },
     )
   }
@@ -248,7 +251,7 @@ export class NodesCluster {
     // The run is broken, and its scenario comes to its end with any node.
     if (identity === null) return this.nodeIds[0] as NodeId
     const { nodeId } = identity
-    const machine = this.#machines.get(nodeId) ?? this.#newMachine(nodeId)
+    const machine = this.#machines.get(nodeId) ?? this.newMachine(nodeId)
     if (machine.life !== null) {
       this.broken('node id given twice', `a new disk has the id of node ${nodeId}, which runs`)
       return nodeId
@@ -267,7 +270,7 @@ export class NodesCluster {
   /** A stateless node that is no founder. It finds the others by itself, and nobody gives it an id. */
   addStateless(): NodeId {
     const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
-    this.#machines.set(nodeId, this.#newMachine(nodeId))
+    this.#machines.set(nodeId, this.newMachine(nodeId))
     this.start(nodeId)
     return nodeId
   }

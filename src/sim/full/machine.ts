@@ -41,7 +41,7 @@ export interface MachineParts {
   readonly links: Links
   readonly isStateless: boolean
   readonly rewritesSoon: boolean
-  readonly bucket: SimulatedBucket | null
+  readonly bucket: Pick<SimulatedBucket, 'connect'> | null
   readonly tuning: NodeTuning
   readonly scrub: ScrubSettings | null
   readonly settings: NodeSettings
@@ -332,6 +332,8 @@ export class Machine {
       ...io,
       nodeId,
       named: null,
+      takesOver: this.guessesWrong,
+      acceptDataLoss: this.acceptsDataLoss,
       signal: new AbortController().signal,
       info: note,
       warn: note,

@@ -42,6 +42,10 @@ export class Transactions implements Feature {
     const timeoutMs = transactionTimeoutMs ?? prng.pick([1000, 5000, 60_000])
     const partitions = prng.pick([1, 2])
     this.#workload = new TransactionWorkload(ground, { ...crowd, partitions, timeoutMs, segmentBytes: 1 << 20 })
+    cluster.eventListeners.push((nodeId, event) => {
+      if (event.event !== 'hanging transaction') return
+      cluster.broken('sound transaction ended', `by node ${nodeId} in ${event.topic}, though nothing was lost`)
+    })
     // No transaction is older than the run.
     cluster.eventListeners.push((nodeId, event) => {
       if (event.event !== 'transaction' || event.news.of !== 'timed out' || ground.nowMs >= timeoutMs) return

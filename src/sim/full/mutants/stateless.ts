@@ -3,7 +3,42 @@
 const log = 'src/engine/tiering/metadata-log.ts'
 const restoring = 'src/objects/restore/restoring.ts'
 
+const heartbeat = 'src/objects/heartbeat.ts'
+const entry = 'src/engine/stateless/entry.ts'
+
+const pointInTime = 'src/objects/point-in-time.ts'
+
 export const statelessMutants = [
+  {
+    name: 'a backup takes each journal as far as it is listed',
+    scenario: 'stateless-backup',
+    seedsMax: 10,
+    edits: [{ file: pointInTime, find: '=> changedMs < atMs && (parse', replace: '=> (parse' }],
+  },
+  {
+    name: 'a backup takes a trimmed journal for an empty one',
+    scenario: 'stateless-backup',
+    seedsMax: 60,
+    edits: [{ file: pointInTime, find: 'return isWhole && {', replace: 'return {' }],
+  },
+  {
+    name: 'a restart does not wait for the store to be silent',
+    scenario: 'stateless-old-cluster-wakes',
+    seedsMax: 10,
+    edits: [{ file: entry, find: 'stored === null || takesOver', replace: 'true' }],
+  },
+  {
+    name: 'a node that has seen another cluster run takes the store at its next pause',
+    scenario: 'stateless-old-cluster-wakes',
+    seedsMax: 10,
+    edits: [{ file: entry, find: "this.#isFenced = pulse === 'running'", replace: '' }],
+  },
+  {
+    name: 'an outage of the store counts as silence',
+    scenario: 'stateless-stray',
+    seedsMax: 20,
+    edits: [{ file: heartbeat, find: 'const creditedMsMax = 1500', replace: 'const creditedMsMax = 1e9' }],
+  },
   {
     name: 'no list after a put of the metadata log',
     scenario: 'stateless-beside-living',

@@ -4,15 +4,19 @@ import { ropeOf } from '../../../base/rope.ts'
 import { hasObjects } from '../../../cluster/archived-segments.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { absentMs } from '../../../engine/stateless/absent-nodes.ts'
+import { silentMs } from '../../../objects/heartbeat.ts'
 import { partitionFolder } from '../../../objects/keys.ts'
+import { foundIn, newestEra } from '../../../objects/store-ownership.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket } from '../../fakes/object-store.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { takeBackup } from '../restore.ts'
+import { Rival } from '../rival.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { storedTuning } from './diskless.ts'
+import { storeBackup } from './store-backup.ts'
 
 /** From the start of the last empty node to an acknowledgement in every partition. */
 const writableMs = 15_000
@@ -125,6 +129,66 @@ const besideLiving: NodesScenario = {
   },
 }
 
+const oldClusterWakes: NodesScenario = {
+  ...stateless,
+  name: 'stateless-old-cluster-wakes',
+  title: 'a frozen cluster wakes up after another has taken its silent store: it stands down',
+  run: async run => {
+    const { prng } = run
+    await run.pass(1000)
+    for (const nodeId of run.nodeIds) run.wipe(nodeId)
+    using old = new Rival(run, 3)
+    old.start()
+    if (!(await run.until(() => old.isServing, restartedMs))) return run.broken('no start', 'of the old cluster')
+    await run.pass(4000 * prng.float())
+    old.freeze(prng.chance(0.7))
+    await wipeAndStart(run, run.nodeIds)
+    await run.mustTake(writableMs)
+    const era = storedEra(run)
+    const steps = [() => old.wake(), () => old.reconnect()]
+    for (const step of prng.chance(0.7) ? steps : steps.reverse()) {
+      step()
+      await run.pass(prng.pick([0, 2000]))
+    }
+    await mustKeepStore(run, era)
+    // Nor does it take the store while the new cluster restarts.
+    if (old.machines.some(({ life }) => life?.isServing)) return
+    for (const nodeId of run.nodeIds) run.kill(nodeId)
+    await mustKeepStore(run, era, 2 * silentMs)
+  },
+}
+
+const stray: NodesScenario = {
+  name: 'stateless-stray',
+  title: 'a node with other --peers starts on the store of an idle cluster, also during an outage of the store',
+  isStateless: true,
+  isUnhurried: true,
+  hasOwnClients: true,
+  run: async run => {
+    const { prng } = run
+    const bucket = run.bucket as SimulatedBucket
+    await run.pass(20_000 * prng.float())
+    const era = storedEra(run)
+    using other = new Rival(run, prng.pick([1, 3]))
+    other.start()
+    if (prng.chance(0.6)) {
+      await run.pass(3000 * prng.float())
+      bucket.trouble = prng.pick(['STORE_BUSY', 'silent'] as const)
+      await run.pass(20_000)
+      bucket.heal()
+    }
+    await mustKeepStore(run, era)
+  },
+}
+
+async function mustKeepStore(run: NodesRun, era: number, forMs = 25_000): Promise<void> {
+  if (await run.poll(() => storedEra(run) > era, 500, forMs))
+    run.broken('needless restart', 'another cluster has taken the store')
+}
+
+const storedEra = ({ bucket }: NodesRun) =>
+  newestEra(foundIn([...(bucket?.objects.keys() ?? [])].map(key => ({ key, size: 0 }))))
+
 const deletions: NodesScenario = {
   ...stateless,
   name: 'stateless-deletions',
@@ -211,6 +275,9 @@ export const statelessScenarios: readonly NodesScenario[] = [
   majority,
   oldDirectories,
   besideLiving,
+  oldClusterWakes,
+  stray,
+  storeBackup,
   deletions,
   mixed,
   absent,

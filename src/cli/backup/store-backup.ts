@@ -1,0 +1,171 @@
+/** Backups of an object store, which has all data of a stateless cluster: `tidelog backup` and `tidelog restore` with `--store`. */
+import * as fs from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { crc32c } from '../../base/crc32c.ts'
+import { exitCodes, TidelogError } from '../../base/errors.ts'
+import type { DiskId } from '../../base/ids.ts'
+import { emptyRope, ropeOf } from '../../base/rope.ts'
+import { sideBySide } from '../../base/side-by-side.ts'
+import { findCluster } from '../../engine/stateless/store.ts'
+import { sleep } from '../../io/clock.ts'
+import { type ObjectEntry, type ObjectStore, pagesOf } from '../../io/object-store.ts'
+import { claimKey, parseMetadataKey } from '../../objects/keys.ts'
+import { copyPointInTime } from '../../objects/point-in-time.ts'
+import { needsOperator, retryingStore } from '../../objects/retry.ts'
+import { nodeClock, whileAlive } from '../../platform/clock.ts'
+import { openStore } from '../../platform/store/open.ts'
+import { CliError } from '../terminal/failure.ts'
+import { bytesText, counted } from '../terminal/output.ts'
+import { Progress } from '../terminal/progress.ts'
+import { version } from '../terminal/version.ts'
+import {
+  backupsIn,
+  findBackup,
+  linkOrCopy,
+  type Made,
+  type Manifest,
+  type Stored,
+  type StoredFile,
+  Unfinished,
+} from './folder.ts'
+
+/** Not the backup's own folder, so that nobody takes that for a store and lets a cluster write to it. */
+const objectsFolder = 'objects/'
+const pieceBytes = 8 << 20
+/** Each is held in memory. */
+const putsMax = 4
+/** About half a minute in all. */
+const retryMsMax = 15_000
+const noDisk = '0'.repeat(32) as DiskId
+
+export const volumesNote =
+  'this backup lacks the records that were only on --journal-store volumes, usually up to a minute of them, and may have a part of a transaction; after a restore, start the cluster once with --accept-data-loss and without the old volumes'
+
+/** `cluster`: null for the only one in the store. */
+export function backUpStore(folder: string, url: string, cluster: string | null, signal: AbortSignal): Promise<Made> {
+  return withStore(url, true, signal, async store => {
+    const clusterId = await findCluster(store, cluster, null).catch(error => {
+      if (!(error instanceof TidelogError && error.code === 'CONFIG')) throw error
+      throw new CliError(exitCodes.config, error.message.replaceAll('--restore', '--cluster'))
+    })
+    if (clusterId === null) throw new CliError(exitCodes.notFound, `${url} has no cluster; correct --store`)
+    const unfinished = await Unfinished.open(folder)
+    const before = (await backupsIn(folder)).length === 0 ? null : await findBackup(folder)
+    const had = new Map(before?.manifest.files.map(file => [file.path, file]))
+    const files = new Map<string, StoredFile>()
+    using progress = new Progress()
+    let newBytes = 0
+    const copy = async (entry: ObjectEntry) => {
+      signal.throwIfAborted()
+      const path = objectsFolder + entry.key
+      // A name does not tell: two clusters that were restored from one backup give the same names.
+      const isSame = (file?: StoredFile) => file?.bytes === entry.size && file.changedMs === entry.changedMs
+      let file = [unfinished.has.get(path), had.get(path)].find(isSame)
+      if (file === undefined) {
+        file = await download(store, entry, path, unfinished.at(path))
+        newBytes += entry.size
+        progress.tell(() => `${bytesText(newBytes)} copied, ${counted(files.size, 'object')}`)
+        await unfinished.note(file)
+      } else if (file !== unfinished.has.get(path))
+        await linkOrCopy(join(before?.path ?? '', path), unfinished.at(path))
+      files.set(entry.key, file)
+    }
+    const { atMs, keys, missing, newestEra, metadata } = await copyPointInTime(
+      { store, clock: nodeClock, copy },
+      clusterId,
+    )
+    const journals = [...metadata.journals.records.values()]
+    const manifest: Manifest = {
+      version: 2,
+      takenAtMs: atMs,
+      clusterId,
+      nodeId: -1,
+      nodes: metadata.nodes.size,
+      store: {
+        newestEra,
+        isStateless: metadata.isStateless,
+        lacksVolumes: journals.some(journal => journal.store !== '' && journal.state !== 'taken in'),
+      },
+      program: version(),
+      files: keys.toSorted().map(key => files.get(key) as StoredFile),
+    }
+    return { path: await unfinished.finish(manifest), manifest, newBytes, damaged: missing }
+  })
+}
+
+async function download(store: ObjectStore, entry: ObjectEntry, path: string, to: string): Promise<StoredFile> {
+  const { key, size, changedMs } = entry
+  await fs.mkdir(dirname(to), { recursive: true })
+  // It may be a link to a file of an earlier backup.
+  await fs.rm(to, { force: true })
+  await using file = await fs.open(to, 'wx', 0o644)
+  let checksum = 0
+  for (let from = 0; from < size; from += pieceBytes) {
+    const length = Math.min(pieceBytes, size - from)
+    const { bytes } = await store.get(key, { from, length })
+    if (bytes.length !== length) throw new TidelogError('CORRUPT', `${key} is shorter than the store lists it`)
+    const piece = Buffer.concat(bytes.chunks as Buffer[], length)
+    checksum = crc32c(piece, checksum)
+    await file.writeFile(piece)
+  }
+  await file.sync()
+  return { path, bytes: size, end: size, checksum, isFinal: true, changedMs }
+}
+
+/**
+ * The claim goes first and the snapshot last: no node starts on a store that is half filled, or founds a new cluster there. The claim also
+ * makes nodes that still have their directories discard them.
+ */
+export function restoreStore({ path, manifest }: Stored, url: string): Promise<void> {
+  return withStore(url, false, new AbortController().signal, async store => {
+    const keyOf = (file: StoredFile) => file.path.slice(objectsFolder.length)
+    const invalid = manifest.files.find(file => !/^objects(?:\/[\w-][\w.-]*)+$/.test(file.path))
+    if (invalid !== undefined)
+      throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${invalid.path}`)
+    const claim = claimKey(manifest.clusterId, (manifest.store?.newestEra ?? 0) + 1, noDisk)
+    const own = new Set([claim, ...manifest.files.map(keyOf)])
+    for await (const { entries } of pagesOf(store, '')) {
+      const other = entries.find(({ key }) => !own.has(key) && !key.startsWith('check/'))
+      if (other === undefined) continue
+      const advice = 'a backup can be restored only into an empty bucket, prefix or folder'
+      throw new CliError(exitCodes.runtime, `${url} is not empty (${other.key}); ${advice}`)
+    }
+    await store.put(claim, emptyRope, 0, false)
+    using progress = new Progress()
+    let done = 0
+    const put = async (file: StoredFile) => {
+      const from = join(path, file.path)
+      const bytes = await fs.readFile(from).catch(() => null)
+      if (bytes?.length !== file.bytes || crc32c(bytes) !== file.checksum) {
+        const advice = 'restore another backup into an empty store'
+        throw new CliError(exitCodes.runtime, `${from} does not match its checksum; ${advice}`)
+      }
+      await store.put(keyOf(file), ropeOf(bytes), file.checksum, false)
+      progress.tell(() => `${++done} of ${counted(manifest.files.length, 'object')}`)
+    }
+    const { last = [], first = [] } = Object.groupBy(manifest.files, file =>
+      parseMetadataKey(keyOf(file)) === null ? 'first' : 'last',
+    )
+    for (const some of [first, last]) await sideBySide(putsMax, some, put)
+  })
+}
+
+async function withStore<T>(
+  url: string,
+  isKnown: boolean,
+  signal: AbortSignal,
+  work: (store: ObjectStore) => Promise<T>,
+): Promise<T> {
+  const store = await openStore(url, process.env, { isKnown })
+  if (store === null) throw new CliError(exitCodes.usage, '--store needs a bucket or a folder')
+  const retrying = retryingStore(store, async (waitMs, error) => {
+    if (needsOperator(error) || waitMs > retryMsMax) throw error
+    await sleep(nodeClock, waitMs)
+    signal.throwIfAborted()
+  })
+  try {
+    return await whileAlive(() => work(retrying))
+  } finally {
+    await store.close()
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Ends the transactions of this node's partitions that no coordinator will end, and names in health those that stay open all the same.
+ * An accepted loss leaves them behind, whichever way it was accepted: the coordinator's log has lost the transaction, or the partition
+ * has lost its marker.
+ *
+ * A coordinator has a partition in a transaction from before its first batch there until after its marker. So a transaction that is open
+ * before and after every coordinator has denied it is hanging. It is committed if its coordinator still records that, and aborted otherwise.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { forwarding, transactionTopicName } from '../../cluster/commands.ts'
+import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts'
+import type { Timer } from '../../io/clock.ts'
+import { array, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
+import type { TransactionCoordinator } from './coordinator.ts'
+import type { LeftOpenParts } from './dangling-transactions.ts'
+import type { OpenInPartition, TransactionFate } from './queries.ts'
+
+export interface HangingParts extends Omit<LeftOpenParts, 'transactions'> {
+  readonly transactions: Pick<TransactionCoordinator, 'fatesOf'>
+  /** `transaction.max.timeout.ms`: stands for the timeout until a coordinator has told it. */
+  readonly timeoutMsMax: number
+}
+
+const open = struct({ topic: string, partition: int32, producerId: int64, producerEpoch: int16, openMs: int64 })
+export const fatesApi = peerApi(
+  'TransactionFates',
+  message({
+    name: 'TransactionFatesRequest',
+    ...peerTable('transactionFates'),
+    body: { logs: array(struct({ index: int32, leaderEpoch: int32 })), open: array(open) },
+  }),
+  message({
+    name: 'TransactionFatesResponse',
+    ...peerTable('transactionFates'),
+    body: { errorCode: int16, fates: array(struct({ timeoutMs: int32, isCommitted: bool })) },
+  }),
+)
+
+const lookMs = 5000
+const responseMsMax = 4000
+const askedMax = 1000
+/** Beyond the timeout. The coordinator's abort takes that long only if something is wrong. */
+const overdueMs = 60_000
+
+interface Watched {
+  readonly topic: string
+  readonly partition: PartitionStore
+  readonly producer: ActiveProducer
+  readonly leaderEpoch: number
+  /** When this node first saw it open. */
+  readonly sinceMs: number
+  timeoutMs: number
+}
+
+export class HangingTransactions {
+  readonly #parts: HangingParts
+  #watched = new Map<string, Watched>()
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(parts: HangingParts) {
+    this.#parts = parts
+    parts.storage.health?.addProblems(() => this.problems())
+    this.#schedule()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  problems(): NodeProblem[] {
+    const { clock, storage } = this.#parts
+    const nowMs = clock.monotonicMs()
+    const stuck = [...this.#watched.values()].filter(
+      one => nowMs - one.sinceMs > one.timeoutMs + overdueMs && isStillOpen(one),
+    )
+    if (stuck.length === 0) return []
+    const count = stuck.length === 1 ? '1 transaction is' : `${stuck.length} transactions are`
+    const places = stuck.slice(0, 3).map(({ topic, partition, producer }) => ({
+      topic,
+      text: `producer ${producer.producerId} at offset ${producer.transactionStart} of ${topic}-${partition.index}`,
+    }))
+    const message = `${count} open at node ${storage.nodeId} long after the timeout, and read_committed consumers wait there; the coordinators of ${transactionTopicName} must be up and able to write`
+    return [{ code: 'TRANSACTION_STUCK', message, places, total: stuck.length }]
+  }
+
+  #schedule(): void {
+    if (this.#isClosed) return
+    this.#timer = this.#parts.clock.setTimer(lookMs, () => {
+      this.#look().then(() => this.#schedule(), this.#parts.fail)
+    })
+  }
+
+  async #look(): Promise<void> {
+    const before = this.#watched
+    this.#watched = this.#openNow(before)
+    // Most transactions end between two looks, and cost no request.
+    const lasting = [...this.#watched].flatMap(([key, one]) => (before.has(key) ? [one] : []))
+    for (let from = 0; from < lasting.length; from += askedMax) {
+      const some = lasting.slice(from, from + askedMax)
+      const responses = await this.#ask(some)
+      if (this.#isClosed) return
+      for (const [i, one] of some.entries()) {
+        const fates = responses.map(response => response?.[i] ?? null)
+        const running = fates.find(fate => fate !== null && fate.timeoutMs >= 0)
+        if (running != null) one.timeoutMs = running.timeoutMs
+        else if (!fates.includes(null) && isStillOpen(one)) {
+          const isCommit = fates.some(fate => fate?.isCommitted)
+          this.#end(one, isCommit).catch(this.#parts.fail)
+        }
+      }
+    }
+  }
+
+  #openNow(before: ReadonlyMap<string, Watched>): Map<string, Watched> {
+    const { storage, clock, timeoutMsMax } = this.#parts
+    const found = new Map<string, Watched>()
+    for (const { id, name: topic, partitions } of storage.topics()) {
+      for (const partition of partitions) {
+        if (partition.leader !== storage.nodeId || !partition.isReady) continue
+        const { lastStableOffset, highWatermark, leaderEpoch, index } = partition
+        if (lastStableOffset === null || lastStableOffset >= highWatermark) continue
+        for (const producer of partition.producers()) {
+          if (producer.transactionStart < 0) continue
+          const key = `${id} ${index} ${producer.producerId} ${producer.transactionStart}`
+          const { sinceMs = clock.monotonicMs(), timeoutMs = timeoutMsMax } = before.get(key) ?? {}
+          found.set(key, { topic, partition, producer, leaderEpoch, sinceMs, timeoutMs })
+        }
+      }
+    }
+    return found
+  }
+
+  /** One response for each node with coordinators; null where it cannot tell. */
+  #ask(watched: readonly Watched[]): Promise<(readonly TransactionFate[] | null)[]> {
+    const { storage, transactions, forwarder } = this.#parts
+    const open = watched.map(({ topic, partition, producer }): OpenInPartition => {
+      const { producerId, producerEpoch, lastTimestampMs: openMs } = producer
+      return { topic, partition: partition.index, producerId, producerEpoch, openMs }
+    })
+    const byNode = Map.groupBy(storage.topicByName(transactionTopicName)?.partitions ?? [], ({ leader }) => leader)
+    const levelOf = (nodeId: NodeId) => storage.nodes().find(node => node.nodeId === nodeId)?.featureLevel ?? 0
+    const responses = Array.from(byNode, async ([nodeId, partitions]) => {
+      const logs = partitions.map(({ index, leaderEpoch }) => ({ index, leaderEpoch }))
+      if (nodeId === storage.nodeId) return transactions.fatesOf(logs, open)
+      // An earlier release does not know the request.
+      if (levelOf(nodeId) < forwarding) return null
+      const response = await forwarder?.askNode(nodeId, fatesApi, { logs, open }, responseMsMax)
+      return response?.errorCode === 0 ? response.fates : null
+    })
+    return Promise.all(responses)
+  }
+
+  async #end({ topic, partition, producer }: Watched, isCommit: boolean): Promise<void> {
+    const { producerId, producerEpoch, coordinatorEpoch } = producer
+    const place = { topic, partition: partition.index }
+    const marker = { producerId, producerEpoch, isCommit, coordinatorEpoch: Math.max(coordinatorEpoch, 0) }
+    if ((await this.#parts.markers.write(place, marker)) !== 'NONE') return
+    this.#parts.onEvent({ event: 'hanging transaction', ...place, producerId, outcome: isCommit ? 'commit' : 'abort' })
+  }
+}
+
+function isStillOpen({ partition, producer, leaderEpoch }: Watched): boolean {
+  const open = partition.isReady ? partition.openTransaction(producer.producerId) : null
+  const isSame = open?.firstOffset === producer.transactionStart && open.producerEpoch === producer.producerEpoch
+  return isSame && partition.leaderEpoch === leaderEpoch
+}

@@ -1,0 +1,78 @@
+/**
+ * A cluster that came out of its store may name objects that the store lacks, as after a restore from a copy of a bucket that was in use.
+ * Each controller of such a cluster checks once that they are all there, and health reports the missing ones until they are back or unused.
+ */
+import { partitionKey } from '../../chain/segment.ts'
+import { isStoreError } from '../../io/object-store.ts'
+import {
+  isNeeded,
+  missingAdvice,
+  missingLines,
+  missingRanges,
+  type NamedRange,
+  rangeText,
+} from '../../objects/inventory.ts'
+import type { NodeProblem } from '../api/cluster-findings.ts'
+import type { ArchiveParts, ArchiveTask } from './parts.ts'
+
+const idleMs = 250
+const retryMs = 2000
+const againMs = 10_000
+
+export class MissingObjects implements ArchiveTask {
+  readonly name = 'looking for missing objects'
+  readonly #parts: ArchiveParts
+  /** Null until this node has looked as the controller. */
+  #missing: readonly NamedRange[] | null = null
+
+  constructor(parts: ArchiveParts) {
+    this.#parts = parts
+  }
+
+  /** In such a cluster it never ends: a new controller must not wait for the next round of tasks. */
+  async look(): Promise<void> {
+    const { node, life } = this.#parts
+    while (this.#isRestored) {
+      if (!node().isLeader) this.#missing = null
+      let pauseMs = idleMs
+      try {
+        if (node().isLeader && this.#missing?.length !== 0) await this.#check()
+        if ((this.#missing?.length ?? 0) > 0) pauseMs = againMs
+      } catch (error) {
+        if (!isStoreError(error)) throw error
+        pauseMs = retryMs
+      }
+      await life.sleep(pauseMs)
+    }
+  }
+
+  problems(): NodeProblem[] {
+    const { metadata, isLeader } = this.#parts.node()
+    if (!this.#isRestored || !isLeader) return []
+    if (this.#missing === null) {
+      const message = 'the controller is still checking that the object store has all segments'
+      return [{ code: 'CATCHING_UP', message, places: [], total: 0 }]
+    }
+    const missing = this.#missing.filter(one => isNeeded(metadata, one))
+    if (missing.length === 0) return []
+    const message = `the object store lacks objects with records, which the log of the controller names; consumers stop there: ${missingAdvice(metadata.isStateless)}`
+    const places = missing.slice(0, 3).map(one => ({ topic: one.topic, text: rangeText(one) }))
+    return [{ code: 'OBJECTS_MISSING', message, places, total: missing.length }]
+  }
+
+  get #isRestored(): boolean {
+    const { isStateless, restoredFrom } = this.#parts.node().metadata
+    return isStateless || restoredFrom > 0
+  }
+
+  /** After the first time, only the partitions that lack something. */
+  async #check(): Promise<void> {
+    const { node, storeFor, clusterId, report } = this.#parts
+    const before = this.#missing
+    const partitions = before && new Map(before.map(({ partition }) => [partitionKey(partition), partition]))
+    const some = partitions === null ? undefined : [...partitions.values()]
+    const found = await missingRanges(storeFor('scrub'), clusterId, node().metadata, some)
+    this.#missing = found.filter(one => isNeeded(node().metadata, one))
+    if (before === null) for (const what of missingLines(this.#missing)) report({ event: 'archive problem', what })
+  }
+}

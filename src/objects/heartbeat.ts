@@ -1,0 +1,111 @@
+/**
+ * The heartbeat of a stateless cluster in its store: one object for each era, which the controller overwrites. A node that is about to
+ * restart the cluster watches it first, so that it does not take the store from a cluster that it merely cannot reach.
+ *
+ * No record depends on it. It compares no clocks: only a change of the object counts.
+ */
+import { crc32c } from '../base/crc32c.ts'
+import type { NodeId } from '../base/ids.ts'
+import { flattenRope, ropeFrom } from '../base/rope.ts'
+import type { Clock, Timer } from '../io/clock.ts'
+import type { ObjectStore } from '../io/object-store.ts'
+import { decodeWhole, encodeWhole } from '../log/whole-file.ts'
+import { int32, int64, message } from '../wire/messages/schema.ts'
+import { onDisk } from '../wire/on-disk.ts'
+import { type ClusterId, heartbeatKey } from './keys.ts'
+import { isLost } from './restore-io.ts'
+
+const heartbeat = message({ name: 'Heartbea', ...onDisk, versions: [0, 0], body: { nodeId: int32, atMs: int64 } })
+
+/** Some stores allow one write a second to a key. */
+export const beatMs = 3000
+/** Outlasts one failed put, or the election of another controller. */
+export const silentMs = 8000
+export const lookMs = 500
+/** Of the time between two looks. The rest was an outage of the store or a pause of this process, which proves no silence. */
+const creditedMsMax = 1500
+
+export interface Era {
+  readonly clusterId: ClusterId
+  readonly era: number
+}
+
+/** Puts the heartbeat whenever `isWanted`, until it is cancelled. A put that hangs does not hold up the next. */
+export function keepBeating(
+  {
+    store,
+    clock,
+    nodeId,
+  }: { readonly store: Pick<ObjectStore, 'put'>; readonly clock: Clock; readonly nodeId: NodeId },
+  { clusterId, era }: Era,
+  isWanted: () => boolean = () => true,
+): Timer {
+  let timer: Timer
+  const beat = () => {
+    const wanted = isWanted()
+    timer = clock.setTimer(wanted ? beatMs : lookMs, beat)
+    if (!wanted) return
+    const chunks = encodeWhole(heartbeat, { nodeId, atMs: Math.floor(clock.nowMs()) })
+    const sum = chunks.reduce((before, chunk) => crc32c(chunk, before), 0)
+    // The writers of records and metadata report a store that fails.
+    store.put(heartbeatKey(clusterId, era), ropeFrom(chunks), sum, false).catch(() => {})
+  }
+  beat()
+  return { cancel: () => timer.cancel() }
+}
+
+/** `running`: it has gone on for longer than the last puts of a dead process can take. */
+export type Pulse = 'unknown' | 'silent' | 'running'
+
+export class HeartbeatWatch {
+  readonly era: number
+  pulse: Pulse = 'unknown'
+  readonly #store: Pick<ObjectStore, 'get'>
+  readonly #clock: Clock
+  readonly #key: string
+  /** By each writer's own clock. A put that arrives late has an older time, and is no sign of life. */
+  readonly #newestMs = new Map<number, number>()
+  #lookedMs: number | null = null
+  #quietMs: number
+  /** Since the first look, or since the end of the latest silence. */
+  #activeMs = 0
+
+  /** `wasSilent`: this process has just watched that era fall silent. */
+  constructor(store: Pick<ObjectStore, 'get'>, clock: Clock, { clusterId, era }: Era, wasSilent = false) {
+    this.era = era
+    this.#store = store
+    this.#clock = clock
+    this.#key = heartbeatKey(clusterId, era)
+    this.#quietMs = wasSilent ? silentMs : 0
+  }
+
+  /** Reads the store at most once in `lookMs`. */
+  async look(): Promise<Pulse> {
+    const before = this.#lookedMs
+    if (before !== null && this.#clock.monotonicMs() - before < lookMs) return this.pulse
+    const beat = await this.#read()
+    this.#lookedMs = this.#clock.monotonicMs()
+    const passedMs = before === null ? 0 : Math.min(this.#lookedMs - before, creditedMsMax)
+    this.#activeMs = this.#quietMs >= silentMs ? 0 : this.#activeMs + passedMs
+    this.#quietMs += passedMs
+    // A copy of a store, a standalone node that has stopped gracefully, or a release without heartbeats.
+    if (beat === 'none') this.#quietMs = silentMs
+    else if (beat !== 'corrupt' && beat.atMs > (this.#newestMs.get(beat.nodeId) ?? -1)) {
+      this.#newestMs.set(beat.nodeId, beat.atMs)
+      if (before !== null) this.#quietMs = 0
+    }
+    const isRunning = this.#activeMs - this.#quietMs >= silentMs
+    this.pulse = this.#quietMs >= silentMs ? 'silent' : isRunning ? 'running' : 'unknown'
+    return this.pulse
+  }
+
+  async #read() {
+    try {
+      const { bytes } = await this.#store.get(this.#key, { last: 1024 })
+      return decodeWhole(flattenRope(bytes), this.#key, heartbeat)
+    } catch (error) {
+      if (!isLost(error)) throw error
+      return error.code === 'STORE_MISSING' ? 'none' : 'corrupt'
+    }
+  }
+}

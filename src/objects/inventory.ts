@@ -1,0 +1,96 @@
+/** Compares the objects that the segments in the metadata name with what the store has. It lists one folder at a time, and reads no record. */
+import { sideBySide } from '../base/side-by-side.ts'
+import { type ArchivedRange, isStored, type PartitionId, type Segment } from '../chain/segment.ts'
+import { isShared } from '../cluster/archived-segments.ts'
+import type { Metadata } from '../cluster/metadata.ts'
+import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
+import { orNull } from './coordinator-logs.ts'
+import { type ClusterId, partitionObjectKey } from './keys.ts'
+
+type Reader = Pick<ObjectStore, 'list' | 'get'>
+
+export interface NamedRange {
+  readonly key: string
+  readonly topic: string
+  readonly partition: PartitionId
+  readonly range: ArchivedRange
+}
+
+const listsMax = 16
+
+/** `onRange` gets null for an object that is not listed. Later changes of `metadata` have no effect. */
+export async function takeInventory(
+  store: Reader,
+  clusterId: ClusterId,
+  metadata: Metadata,
+  onRange: (named: NamedRange, entry: ObjectEntry | null) => void | Promise<void>,
+  partitions: readonly PartitionId[] = metadata.allPartitions(),
+): Promise<void> {
+  const topics = new Map(metadata.topics)
+  const sharedFolders = new Map<string, Promise<Listing>>()
+  await sideBySide(listsMax, partitions, async partition => {
+    const { name: topic = '', isDeleting = true, partitions = [] } = topics.get(partition.topicId) ?? {}
+    const { chain = [] } = isDeleting ? {} : (partitions[partition.index] ?? {})
+    const ownFolder = new Map<string, Promise<Listing>>()
+    for (const range of chain.flatMap(({ state, archive }) => (state === 'deleting' ? [] : archive))) {
+      const key = partitionObjectKey({ clusterId, partition, base: range.base, object: range.object })
+      const folder = key.slice(0, key.lastIndexOf('/') + 1)
+      const known = isShared(range) ? sharedFolders : ownFolder
+      if (!known.has(folder)) known.set(folder, listFolder(store, folder))
+      await onRange({ key, topic, partition, range }, (await known.get(folder))?.get(key) ?? null)
+    }
+  })
+}
+
+type Listing = ReadonlyMap<string, ObjectEntry>
+
+export async function listFolder(store: Pick<ObjectStore, 'list'>, folder: string): Promise<Listing> {
+  const found = new Map<string, ObjectEntry>()
+  for await (const { entries } of pagesOf(store, folder)) for (const entry of entries) found.set(entry.key, entry)
+  return found
+}
+
+/** Ranges whose objects are gone. Pass the result through `isNeeded`: a running cluster may have deleted them meanwhile. */
+export async function missingRanges(
+  store: Reader,
+  clusterId: ClusterId,
+  metadata: Metadata,
+  partitions?: readonly PartitionId[],
+): Promise<NamedRange[]> {
+  const missing: NamedRange[] = []
+  const check = async (named: NamedRange, entry: ObjectEntry | null) => {
+    // A list may be out of date.
+    if (entry === null && (await orNull(store.get(named.key, { last: 1 }))) === null) missing.push(named)
+  }
+  await takeInventory(store, clusterId, metadata, check, partitions)
+  return missing.sort((a, b) => (a.key < b.key ? -1 : 1))
+}
+
+/** The segment of that range, if consumers may still ask for its records. A range without bytes is a hole. */
+export function segmentToRead(metadata: Metadata, { partition, range }: NamedRange): Segment | undefined {
+  const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
+  if (range.end <= logStartOffset || range.length === 0) return undefined
+  return chain.find(({ archive }) => archive.some(({ object, base }) => object === range.object && base === range.base))
+}
+
+/** In a running cluster: no replica could serve those records. */
+export function isNeeded(metadata: Metadata, named: NamedRange): boolean {
+  const segment = segmentToRead(metadata, named)
+  return segment !== undefined && (isStored(segment) || (segment.complete ?? []).length === 0)
+}
+
+export const rangeText = ({ topic, partition, range }: NamedRange): string =>
+  `offsets ${range.base} to ${range.end - 1} of ${topic}-${partition.index}`
+
+const namedMax = 100
+
+/** For the log. */
+export function missingLines(missing: readonly NamedRange[]): string[] {
+  const lines = missing.slice(0, namedMax).map(one => `the object ${one.key} is missing, with ${rangeText(one)}`)
+  return missing.length > namedMax ? [...lines, `${missing.length - namedMax} more objects are missing`] : lines
+}
+
+export const missingAdvice = (isStateless: boolean): string =>
+  isStateless
+    ? 'put the objects back, or continue without their segments: stop all nodes, and start them once with empty data directories and --accept-data-loss'
+    : 'put the objects back, or delete the records up to their ends with tidelog topic trim'

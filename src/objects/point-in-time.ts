@@ -1,0 +1,158 @@
+/**
+ * Copies the objects that a cluster would have left in its store if all its nodes had died at one moment, while it goes on writing and deleting.
+ *
+ *     choose a moment ──► metadata as of then ──► its journals as of then ──► the objects of its segments ──► one was deleted? a later moment
+ *
+ * The moment is a whole second of the store's own clock, and has passed before anything is listed. A put that follows from another's
+ * acknowledgement begins after that one has ended, so the copy never has an effect without its cause: no marker without its transaction,
+ * no committed offset without its record. Objects never change, so a further attempt copies only what is new.
+ */
+import { TidelogError } from '../base/errors.ts'
+import { sideBySide } from '../base/side-by-side.ts'
+import { folderOfShared } from '../cluster/archived-segments.ts'
+import type { Journal } from '../cluster/journals.ts'
+import type { Metadata } from '../cluster/metadata.ts'
+import { decodeMetadata } from '../cluster/snapshot.ts'
+import { type Clock, sleep } from '../io/clock.ts'
+import type { ObjectEntry, ObjectStore } from '../io/object-store.ts'
+import { nameOf } from './cluster-kinds.ts'
+import { listFolder, takeInventory } from './inventory.ts'
+import {
+  type ClusterId,
+  isSeal,
+  journalFolder,
+  journalObjectKey,
+  keyOfCondemned,
+  metadataFolder,
+  parseJournalKey,
+  sharedObjectKey,
+} from './keys.ts'
+import { isAfter, logFolder, parseLogKey, replayLog } from './metadata-log.ts'
+import { decodeClusterCopy } from './metadata-snapshot.ts'
+import { foundIn, newestEra } from './store-ownership.ts'
+
+export interface CopyIo {
+  /** It repeats a request where that may help. */
+  readonly store: Pick<ObjectStore, 'list' | 'get'>
+  readonly clock: Clock
+  /** Called once for an object, for several at a time. Rejects with `STORE_MISSING` for one that is gone. */
+  readonly copy: (entry: ObjectEntry) => Promise<void>
+}
+
+export interface PointInTime {
+  /** By the store's clock. */
+  readonly atMs: number
+  /** Those of the copied objects that belong to it. */
+  readonly keys: readonly string[]
+  /** Objects that the cluster needs and its store lacks. */
+  readonly missing: readonly string[]
+  readonly newestEra: number
+  readonly metadata: Metadata
+}
+
+const attemptsMax = 30
+const copiesMax = 8
+const secondMs = 1000
+
+export async function copyPointInTime(io: CopyIo, clusterId: ClusterId): Promise<PointInTime> {
+  const copied = new Map<string, Promise<boolean>>()
+  const copy = (entry: ObjectEntry) => {
+    const copying = copied.get(entry.key) ?? io.copy(entry).then(() => true, falseIfGone)
+    copied.set(entry.key, copying)
+    return copying
+  }
+  let goneBefore: readonly string[] = []
+  for (let attempts = 0; attempts < attemptsMax; attempts++) {
+    // The moment follows all that was acknowledged, or found missing, before this attempt.
+    await sleep(io.clock, 1.1 * secondMs)
+    const found = await attempt(io.store, clusterId, copy).catch(falseIfGone)
+    if (found === false) continue
+    // An object is deleted only after the metadata in the store has let it go.
+    const known = new Set(goneBefore)
+    if (found.missing.every(key => known.has(key))) return found
+    goneBefore = found.missing
+  }
+  throw new TidelogError(
+    'TIMED_OUT',
+    `the cluster deleted objects before they were copied, ${attemptsMax} times in a row, or its metadata log has a gap; run the command again, nearer to the store or under less load`,
+  )
+}
+
+function falseIfGone(error: unknown): false {
+  if (error instanceof TidelogError && error.code === 'STORE_MISSING') return false
+  throw error
+}
+
+/** False where the store no longer shows what it had at the chosen moment. */
+async function attempt(
+  store: CopyIo['store'],
+  clusterId: ClusterId,
+  copy: (entry: ObjectEntry) => Promise<boolean>,
+): Promise<PointInTime | false> {
+  const { storeTimeMs } = await store.list(metadataFolder(clusterId), '')
+  const atMs = Math.floor(storeTimeMs / secondMs) * secondMs
+  const then = await metadataAt(store, clusterId, atMs)
+  if (then === null) return false
+  const { metadata } = then
+  const journals = [...metadata.journals.records.values()].filter(({ state }) => state !== 'taken in')
+  const listed = await Promise.all(journals.map(journal => journalAt(store, clusterId, journal, atMs)))
+  const keys = new Set<string>()
+  const missing = new Set<string>()
+  const take = async (key: string, entry: ObjectEntry | null) => {
+    ;(entry !== null && (await copy(entry)) ? keys : missing).add(key)
+  }
+  // Journals first: their objects are the first to be deleted.
+  const first = [...listed.flatMap(({ objects }) => objects), ...then.entries.map(entry => [entry.key, entry] as const)]
+  const [now] = await Promise.all([
+    metadataAt(store, clusterId, Number.POSITIVE_INFINITY),
+    sideBySide(copiesMax, first, ([key, entry]) => take(key, entry)),
+  ])
+  await takeInventory(store, clusterId, metadata, ({ key }, entry) => take(key, entry))
+  // The first number that a list lacks is the journal's end, unless a trim or a takeover has deleted that object.
+  const isWhole = listed.every(({ id, unlisted }) => {
+    const journal = now?.metadata.journals.records.get(id)
+    return unlisted === null || (journal !== undefined && journal.state !== 'taken in' && journal.from <= unlisted)
+  })
+  return isWhole && { atMs, keys: [...keys], missing: [...missing], newestEra: then.newestEra, metadata }
+}
+
+/** Null where a part of it has been deleted. */
+async function metadataAt(store: CopyIo['store'], clusterId: ClusterId, atMs: number) {
+  const all = await listFolder(store, metadataFolder(clusterId))
+  if (foundIn([...all.values()]).copies.length === 0)
+    throw new TidelogError('CONFIG', `the object store has no metadata of cluster ${nameOf(clusterId)}`)
+  const isOld = ({ changedMs }: ObjectEntry) => changedMs < atMs
+  const newest = foundIn([...all.values()].filter(isOld)).copies.at(-1)
+  if (newest === undefined) return null
+  const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
+  const metadata = decodeMetadata(decodeClusterCopy(bytes, newest.key, clusterId).saved.state)
+  const log = [...(await listFolder(store, logFolder(clusterId))).values()].filter(isOld).flatMap(entry => {
+    const key = parseLogKey(entry.key, entry.size)
+    return key !== null && isAfter(key, newest) ? [{ ...key, ...entry }] : []
+  })
+  await replayLog({ store, warn: () => {} }, clusterId, metadata, log)
+  if (log.some(one => isAfter(one, metadata))) return null
+  const entries = [all.get(newest.key) as ObjectEntry, ...log]
+  return { metadata, entries, newestEra: newestEra(foundIn([...all.values()])) }
+}
+
+/** `unlisted`: the number at which the list ends, unless it ends at a seal or goes on beyond the moment. */
+async function journalAt(store: CopyIo['store'], clusterId: ClusterId, journal: Journal, atMs: number) {
+  const { id, from } = journal
+  const [numbered, shared] = await Promise.all([
+    journal.store === '' ? listFolder(store, journalFolder(clusterId, id)) : null,
+    listFolder(store, keyOfCondemned(clusterId, folderOfShared(id))),
+  ])
+  const objects: (readonly [string, ObjectEntry | null])[] = [
+    ...[...(numbered ?? [])].filter(
+      ([key, { changedMs }]) => changedMs < atMs && (parseJournalKey(key)?.number ?? -1) >= from,
+    ),
+    ...journal.shared.map(ref => sharedObjectKey(clusterId, ref)).map(key => [key, shared.get(key) ?? null] as const),
+  ]
+  for (let number = from; numbered !== null; number++) {
+    const entry = numbered.get(journalObjectKey(clusterId, id, number))
+    if (entry === undefined) return { id, objects, unlisted: number }
+    if (entry.changedMs >= atMs || isSeal(entry)) break
+  }
+  return { id, objects, unlisted: null }
+}

@@ -1,0 +1,60 @@
+/** A second stateless cluster on the same bucket. Its nodes have the ids of the first one's, and neither cluster can reach the other. */
+import type { NodeId } from '../../base/ids.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
+import { Links } from '../../node/links.ts'
+import type { SimulatedBucket } from '../fakes/object-store.ts'
+import type { NodesCluster } from './cluster.ts'
+import type { Machine } from './machine.ts'
+
+export class Rival implements Disposable {
+  readonly machines: readonly Machine[]
+  readonly #links: Links
+  #frozen: PromiseWithResolvers<void> | null = null
+
+  constructor(cluster: NodesCluster, nodes: number) {
+    const nodeIds = Array.from({ length: nodes }, (_, i) => (i + 1) as NodeId)
+    this.#links = new Links(nodeIds, cluster.links.carry, cluster.memory)
+    const connect = (isAlive?: () => boolean) => this.#held((cluster.bucket as SimulatedBucket).connect(isAlive))
+    const own = { links: this.#links, bucket: { connect }, onEvent: () => {} }
+    this.machines = nodeIds.map(nodeId => cluster.newMachine(nodeId, own))
+  }
+
+  get isServing(): boolean {
+    return this.machines.every(({ life }) => life?.isServing === true)
+  }
+
+  start(): void {
+    for (const machine of this.machines) machine.start()
+  }
+
+  /** Its requests to the store hang. `isParted`: its nodes also lose each other, and so wake up without a controller. */
+  freeze(isParted: boolean): void {
+    this.#frozen = Promise.withResolvers()
+    if (isParted) this.#links.part(this.machines.map(({ nodeId }) => [nodeId]))
+  }
+
+  /** `reconnect` may come before or after it. */
+  wake(): void {
+    this.#frozen?.resolve()
+    this.#frozen = null
+  }
+
+  reconnect(): void {
+    this.#links.part([])
+  }
+
+  [Symbol.dispose](): void {
+    for (const machine of this.machines) machine.kill()
+  }
+
+  #held(store: ObjectStore): ObjectStore {
+    const later = <T>(ask: () => Promise<T>) => this.#frozen?.promise.then(ask) ?? ask()
+    return {
+      put: (...request) => later(() => store.put(...request)),
+      get: (...request) => later(() => store.get(...request)),
+      list: (...request) => later(() => store.list(...request)),
+      remove: keys => later(() => store.remove(keys)),
+      close: () => store.close(),
+    }
+  }
+}

@@ -1,0 +1,94 @@
+/** The store of a running stateless cluster is copied, and the cluster restarts from the copy. */
+import type { NodeId } from '../../../base/ids.ts'
+import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import type { ObjectEntry } from '../../../io/object-store.ts'
+import { copyPointInTime } from '../../../objects/point-in-time.ts'
+import { buildBatch } from '../../../wire/build-batch.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
+import type { SimulatedBucket, StoredObject } from '../../fakes/object-store.ts'
+import { startLimitMs } from '../cluster.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { storedTuning } from './diskless.ts'
+
+const topic = 'relay-race'
+const copyLimitMs = 300_000
+
+/** One client writes to a partition of each node in turn, and waits for each record. A point in time has a beginning of that sequence. */
+export const storeBackup: NodesScenario = {
+  name: 'stateless-backup',
+  title: 'a slow copy of the store of a cluster that writes, trims, merges and deletes is the cluster at one moment',
+  isStateless: true,
+  isUnhurried: true,
+  hasOwnClients: true,
+  tuning: prng => {
+    const { archive, ...rest } = storedTuning(prng)
+    return { ...rest, ...(archive && { archive: { ...archive, sharedMs: prng.pick([3000, 6000]) } }) }
+  },
+  run: async run => {
+    const { prng, nodeIds } = run
+    const bucket = run.bucket as SimulatedBucket
+    const configs = new Map(Object.entries({ 'tidelog.segment.records': '10', 'file.delete.delay.ms': '0' }))
+    const assignments = nodeIds.map(nodeId => [nodeId as NodeId])
+    const spec = { name: topic, partitions: nodeIds.length, replicationFactor: 1, configs, assignments }
+    await run.complete(Promise.resolve(run.engines[0]?.createTopic(spec)), startLimitMs)
+    let acknowledged = 0
+    let isWriting = true
+    run.spawn(async () => {
+      while (isWriting) {
+        const bytes = buildBatch([{ value: 'x' }])
+        const batch = { header: readBatchHeader(bytes), bytes: ropeOf(bytes) }
+        const outcome = await leaderOf(run, acknowledged % nodeIds.length)?.append(batch, -1)
+        if (outcome?.error === 'NONE') acknowledged++
+        else await run.sleep(50)
+      }
+    })
+    await run.pass(2000 + 6000 * prng.float())
+
+    const before = acknowledged
+    const copy = await copyOf(run, bucket)
+    isWriting = false
+    if (copy === null) return
+    for (const nodeId of nodeIds) run.wipe(nodeId)
+    // Requests of the dead nodes end.
+    await run.pass(2000)
+    bucket.objects.clear()
+    for (const [key, object] of copy) bucket.objects.set(key, object)
+    run.forgetMetadata()
+    for (const nodeId of nodeIds) run.start(nodeId)
+    if (!(await run.until(() => nodeIds.every((_, index) => leaderOf(run, index) !== undefined), startLimitMs)))
+      return run.broken('no start', 'the cluster does not start from the copy')
+    const ends = nodeIds.map((_, index) => leaderOf(run, index)?.highWatermark ?? 0)
+    const total = ends.reduce((sum: number, end) => sum + end, 0)
+    if (total < before) run.broken('lost', `${before} records were acknowledged before the copy, which has ${total}`)
+    if (ends.some((end, index) => end !== Math.ceil((total - index) / ends.length)))
+      run.broken('no point in time', `the partitions end at ${ends}`)
+    await run.mustBeHealthy(1)
+  },
+}
+
+async function copyOf(run: NodesRun, bucket: SimulatedBucket): Promise<ReadonlyMap<string, StoredObject> | null> {
+  const direct = bucket.connect()
+  const prng = run.prng.fork()
+  const slowly = <T>(ask: () => Promise<T>) => run.sleep(prng.pick([5, 5, 400]) * prng.float()).then(ask)
+  const store: Pick<typeof direct, 'list' | 'get'> = {
+    list: (...request) => slowly(() => direct.list(...request)),
+    get: (...request) => direct.get(...request),
+  }
+  const objects = new Map<string, StoredObject>()
+  const copy = async ({ key, size, changedMs }: ObjectEntry) => {
+    const { bytes } = await slowly(() => store.get(key, { from: 0, length: size }))
+    objects.set(key, { bytes: flattenRope(bytes), changedMs })
+  }
+  const clock = run.scheduler.clock(() => true)
+  const clusterId = run.engines[0]?.identity.clusterId ?? ''
+  const done = await run.complete(copyPointInTime({ store, clock, copy }, clusterId), copyLimitMs)
+  if (done === null || done.value.missing.length > 0) {
+    run.broken('no backup', `the copy ${done === null ? 'does not end' : `lacks ${done.value.missing}`}`)
+    return null
+  }
+  run.count('objects copied in vain', objects.size - done.value.keys.length)
+  return new Map(done.value.keys.map(key => [key, objects.get(key) as StoredObject]))
+}
+
+const leaderOf = (run: NodesRun, index: number) =>
+  run.engines.map(engine => engine.topicByName(topic)?.partitions[index]).find(one => one?.isReady)
