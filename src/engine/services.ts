@@ -3,7 +3,6 @@
  * before the node, started when it may serve, and stopped in two steps around the last snapshot of the metadata.
  */
 
-import { nodeHealthApi } from './health/node-health.ts'
 import { Backups } from '../backup/backups.ts'
 import type { KeepingDisk } from '../backup/keeping-disk.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
@@ -23,6 +22,7 @@ import { Compactor } from './compaction/compactor.ts'
 import { Diskless } from './diskless/diskless.ts'
 import { StoreCheck } from './diskless/store-check.ts'
 import { ClusterHealth, type ClusterHealthParts } from './health/cluster-health.ts'
+import { nodeHealthApi } from './health/node-health.ts'
 import { Integrity } from './integrity/integrity.ts'
 import type { OpenTopics } from './open-topics.ts'
 import { ReplicationKeeper, type ReplicationKeeperParts } from './replication-keeper.ts'
@@ -137,7 +137,8 @@ function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegm
   const { parts, copies, reader } = archive
   const storeCheck = new StoreCheck(parts, () => copies.isOpen)
   const probeAt = async (nodeId: NodeId, volume: string, timeoutMs: number) =>
-    (await parts.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore === true
+    (await parts.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore ===
+    true
   const opened = new Diskless(
     { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, probeAt, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },

@@ -73,7 +73,10 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
       const staying = await cluster.start(stays)
       staying.peers.refuseDisks(new Set([diskOf(removed), ...later]))
       const { peers } = await cluster.start(removed)
-      await assert.rejects(peers.whenRefused, { code: 'CONFIG', message: /continued without this data directory: the node was removed/ })
+      await assert.rejects(peers.whenRefused, {
+        code: 'CONFIG',
+        message: /continued without this data directory: the node was removed/,
+      })
       assert.deepEqual(staying.events, [])
     })
   }
