@@ -89,7 +89,7 @@ export class ArchiveOracle {
     for (const named of segmentsOf(metadata)) {
       const { segment, name } = named
       const covered = archivedEnd(segment)
-      if (covered < (this.#covered.get(segment.id) ?? 0) && !this.#mayHaveLeft(metadata, named))
+      if (covered < (this.#covered.get(segment.id) ?? 0) && !named.isExpired && !this.#mayHaveLeft(metadata, named))
         this.#world.broken('covered less', `${name} ends at ${covered}`)
       this.#covered.set(segment.id, covered)
       const isReleased =
@@ -216,6 +216,8 @@ interface Named {
   readonly name: string
   readonly partition: string
   readonly keys: readonly string[]
+  /** All of it lies below the log start. */
+  readonly isExpired: boolean
 }
 
 function segmentsOf(metadata: Metadata, clusterId = ''): Named[] {
@@ -225,6 +227,7 @@ function segmentsOf(metadata: Metadata, clusterId = ''): Named[] {
       segment,
       name: `segment ${segment.id} of ${partitionKey(partition)}`,
       partition: partitionKey(partition),
+      isExpired: segment.end !== null && segment.end <= (record?.logStartOffset ?? 0),
       keys:
         clusterId === ''
           ? []
