@@ -19,8 +19,8 @@ export function fatesHandler(transactions: Pick<TransactionCoordinator, 'fatesOf
 export function outcomesHandler(transactions: Pick<TransactionCoordinator, 'areCommitted'>): Handler {
   return handler({
     api: outcomesApi,
-    async handle({ left }) {
-      const areCommitted = await transactions.areCommitted(left)
+    async handle({ logs, left }) {
+      const areCommitted = await transactions.areCommitted(logs, left)
       return areCommitted === null ? { errorCode: -1, areCommitted: [] } : { errorCode: 0, areCommitted }
     },
     failed: () => ({ errorCode: -1, areCommitted: [] }),

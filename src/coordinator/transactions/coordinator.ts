@@ -29,6 +29,7 @@ import {
   describeTransaction,
   fatesOf,
   isListed,
+  type LedLog,
   listed,
   type OpenInPartition,
   type TransactionFate,
@@ -200,26 +201,23 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   /** Of transactions that a restore left open, as far as this node coordinates them; null where it does not know yet. */
-  async areCommitted(left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
+  async areCommitted(logs: readonly LedLog[], left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
     await this.#home.untilLoaded()
-    const parts = this.#home.all()
-    if (this.#closing !== null || !parts.every(part => part.isLoaded)) return null
-    return left.map(each => parts.some(({ restored }) => restored.isCommitted(each)))
+    const parts = this.#partsWith(logs)
+    return parts && left.map(each => parts.some(({ restored }) => restored.isCommitted(each)))
   }
 
-  /** Null unless this node coordinates all of `logs`, in these epochs or later ones: a former coordinator lacks the newest transactions. */
-  fatesOf(
-    logs: readonly { readonly index: number; readonly leaderEpoch: number }[],
-    open: readonly OpenInPartition[],
-  ): readonly TransactionFate[] | null {
-    const parts = this.#home.all().filter(part => part.isLoaded && !part.isClosed)
-    const epochs = new Map(parts.map(part => [part.place.index, part.place.leaderEpoch]))
-    if (this.#closing !== null || logs.some(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) < leaderEpoch))
-      return null
-    return fatesOf(
-      parts.flatMap(part => [...part.transactions()]),
-      open,
-    )
+  fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionFate[] | null {
+    const transactions = this.#partsWith(logs)?.flatMap(part => [...part.transactions()])
+    return transactions === undefined ? null : fatesOf(transactions, open)
+  }
+
+  /** Null unless this node coordinates all of `logs`, in these epochs or later ones: a former coordinator cannot deny a transaction. */
+  #partsWith(logs: readonly LedLog[]): readonly TransactionPart[] | null {
+    const parts = this.#home.all()
+    if (this.#closing !== null || !parts.every(part => part.isLoaded && !part.isClosed)) return null
+    const epochs = new Map(parts.map(({ place }) => [place.index, place.leaderEpoch]))
+    return logs.every(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) >= leaderEpoch) ? parts : null
   }
 
   /** Puts a marker into a partition that this node leads. */

@@ -10,9 +10,10 @@ import type { Forwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import { array, bool, int16, int64, message, struct } from '../../wire/messages/schema.ts'
+import { array, bool, int16, int32, int64, message, struct, tagged } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import type { MarkerWriter } from './marker-writer.ts'
+import type { LedLog } from './queries.ts'
 
 export interface LeftOpenParts {
   readonly storage: Storage
@@ -25,10 +26,21 @@ export interface LeftOpenParts {
   readonly fail: (error: unknown) => void
 }
 
+export const ledLogs = array(struct({ index: int32, leaderEpoch: int32 }))
+
+/** The partitions of the coordinators' topic by their leader, which is -1 for those without one. */
+export function logsByNode(storage: Storage): [NodeId, LedLog[]][] {
+  const byNode = Map.groupBy(storage.topicByName(transactionTopicName)?.partitions ?? [], ({ leader }) => leader)
+  return Array.from(byNode, ([nodeId, led]) => [nodeId, led.map(({ index, leaderEpoch }) => ({ index, leaderEpoch }))])
+}
+
 const request = message({
   name: 'TransactionOutcomesRequest',
   ...peerTable('transactionOutcomes'),
-  body: { left: array(struct({ producerId: int64, producerEpoch: int16, openMs: int64 })) },
+  body: {
+    left: array(struct({ producerId: int64, producerEpoch: int16, openMs: int64 })),
+    logs: tagged(0, 0, ledLogs, []),
+  },
 })
 /** One each, in order; an error where this node cannot say yet. */
 const response = message({
@@ -135,16 +147,14 @@ export class LeftOpen {
   /** Null: not all who may know can say yet. */
   async #areCommitted(left: readonly ActiveProducer[]): Promise<readonly boolean[] | null> {
     const { storage, transactions, forwarder } = this.#parts
-    const log = storage.topicByName(transactionTopicName)?.partitions ?? []
-    if (log.some(({ leader }) => leader < 0)) return null
-    const nodes = new Set<NodeId>(log.map(({ leader }) => leader))
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {
       return { producerId, producerEpoch, openMs }
     })
     const answers = await Promise.all(
-      Array.from(nodes, async node => {
-        if (node === storage.nodeId || forwarder === null) return transactions.areCommitted(asked)
-        const answer = await forwarder.askNode(node, outcomesApi, { left: asked }, answerMsMax)
+      logsByNode(storage).map(async ([node, logs]) => {
+        if (node < 0) return null
+        if (node === storage.nodeId || forwarder === null) return transactions.areCommitted(logs, asked)
+        const answer = await forwarder.askNode(node, outcomesApi, { left: asked, logs }, answerMsMax)
         return answer?.errorCode === 0 ? answer.areCommitted : null
       }),
     )

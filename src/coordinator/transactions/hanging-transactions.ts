@@ -14,7 +14,7 @@ import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts
 import type { Timer } from '../../io/clock.ts'
 import { array, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
-import type { LeftOpenParts } from './dangling-transactions.ts'
+import { type LeftOpenParts, ledLogs, logsByNode } from './dangling-transactions.ts'
 import type { OpenInPartition, TransactionFate } from './queries.ts'
 
 export interface HangingParts extends Omit<LeftOpenParts, 'transactions'> {
@@ -29,7 +29,7 @@ export const fatesApi = peerApi(
   message({
     name: 'TransactionFatesRequest',
     ...peerTable('transactionFates'),
-    body: { logs: array(struct({ index: int32, leaderEpoch: int32 })), open: array(open) },
+    body: { logs: ledLogs, open: array(open) },
   }),
   message({
     name: 'TransactionFatesResponse',
@@ -141,10 +141,8 @@ export class HangingTransactions {
       const { producerId, producerEpoch, lastTimestampMs: openMs } = producer
       return { topic, partition: partition.index, producerId, producerEpoch, openMs }
     })
-    const byNode = Map.groupBy(storage.topicByName(transactionTopicName)?.partitions ?? [], ({ leader }) => leader)
     const levelOf = (nodeId: NodeId) => storage.nodes().find(node => node.nodeId === nodeId)?.featureLevel ?? 0
-    const responses = Array.from(byNode, async ([nodeId, partitions]) => {
-      const logs = partitions.map(({ index, leaderEpoch }) => ({ index, leaderEpoch }))
+    const responses = logsByNode(storage).map(async ([nodeId, logs]) => {
       if (nodeId === storage.nodeId) return transactions.fatesOf(logs, open)
       // An earlier release does not know the request.
       if (levelOf(nodeId) < forwarding) return null

@@ -1,6 +1,7 @@
 /** Transactions whose coordinator moves or dies, at every step: the next one goes on, and all partitions hear the same. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
 import { answerTo } from '../../broker/testing/group-client.ts'
 import { errorIn, settle } from '../../broker/testing/test-broker.ts'
 import { TestCluster, type TestNode } from '../../broker/testing/test-cluster.ts'
@@ -38,6 +39,30 @@ async function coordinatorOf(node: TestNode): Promise<number> {
 const everywhere = (isCommit: boolean) => [[isCommit], [isCommit], [isCommit]]
 
 describe('the coordinator of transactions', () => {
+  test('that has moved is not taken to deny a commit whose marker a restore has lost', async () => {
+    const { all, first, firstId, secondId, data, identity } = await scene()
+    await first.end(identity, true, 5)
+    await all.clock.run(10)
+    const open = data.find(({ leader }) => leader !== firstId && leader !== secondId)!
+    open.markers.splice(0)
+    const known = { lastSequence: 0, lastTimestampMs: 0, coordinatorEpoch: -1, transactionStart: 0 as Offset }
+    open.active.push({ ...identity, end: null, ...known })
+    for (const id of [1, 2, 3])
+      Object.assign(all.node(id).storage, { history: { restoredEnd: () => 1000, whenStored: async () => true } })
+    const asker = all.node(open.leader).storage
+    asker.tell()
+    asker.fallBehind()
+    all.cluster.lead(transactionTopicName, partition, open.leader)
+    await all.clock.run(3000)
+    await asker.catchUp()
+    await all.clock.run(3000)
+    assert.deepEqual(
+      open.markers.map(({ isCommit }) => isCommit),
+      [true],
+    )
+    await all.close()
+  })
+
   test('lets an abort right after a commit wait for the markers of the commit', async () => {
     const { all, first, identity, data, markers } = await scene()
     data[0]!.hold()

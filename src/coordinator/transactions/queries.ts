@@ -42,6 +42,12 @@ export function isListed(filter: ListFilter, nowMs: number): (transaction: Trans
   }
 }
 
+/** A partition of the coordinators' topic, in the epoch in which the asker believes a node to lead it. */
+export interface LedLog {
+  readonly index: number
+  readonly leaderEpoch: number
+}
+
 /** A transaction as the leader of one of its partitions knows it. */
 export type OpenInPartition = EndedTransaction & TopicPartition
 
