@@ -120,6 +120,7 @@ describe('the manual names only what exists', () => {
       'client.rack',
       'enable.idempotence',
       'exactly.once.source.support',
+      'googleapis.com',
       'group.instance.id',
       'group.protocol',
       'group.remote.assignor',

@@ -15,14 +15,16 @@ const path = join(root, 'docs', 'metrics.md')
 
 const intro = `# Metrics
 
-The broker serves Prometheus metrics at \`http://localhost:8080/metrics\`:
+Start the broker with [\`--metrics-port 9404\`](http.md#a-port-for-metrics), and have Prometheus scrape that port:
 
 \`\`\`yaml
 scrape_configs:
   - job_name: tidelog
     static_configs:
-      - targets: ["localhost:8080"]
+      - targets: ["localhost:9404"]
 \`\`\`
+
+The HTTP port serves \`/metrics\` too, but it also serves records and changes, so do not publish it for monitoring.
 
 The target must be \`localhost\`, an IP address or one of \`--http-names\` (see [http.md](http.md#safety)). Metric names end with their
 unit, such as \`_seconds\` or \`_bytes\`. Counters end with \`_total\` and count from the node's start. The broker caches the page for two

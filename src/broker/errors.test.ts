@@ -268,6 +268,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     return await produced(node, 't', batchOf(['x'], { baseTimestamp: now }))
   },
   OUT_OF_ORDER_SEQUENCE_NUMBER: () => sequences([0, 0], [0, 2]),
+  UNKNOWN_PRODUCER_ID: () => sequences([0, 0], [0, 2], [0, 2], [0, 2]),
   INVALID_PRODUCER_EPOCH: () => sequences([1, 0], [0, 1]),
   KAFKA_STORAGE_ERROR: async () => {
     const node = await startNode(new MemoryDisk())

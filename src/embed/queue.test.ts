@@ -79,7 +79,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await one(queue)).value, 'soon')
       assert.deepEqual([await queue.take(), (await queue.info()).delayed], [[], 1])
       const [tooLate, fine] = [queue.add({ value: 'x' }, { delayMs: 8 * 86_400_000 }), queue.add({ value: 'y' })]
-      await assert.rejects(tooLate, { code: 'REFUSED', message: /retention\.ms of delayed is 604800000/ })
+      await assert.rejects(tooLate, { code: 'REFUSED', message: /less than retention\.ms of delayed/ })
       assert.deepEqual(await fine, { partition: 0, offset: 2 })
       await broker.createTopic('plain', { configs: { 'tidelog.share.delay.enable': false } })
       await using plain = await open('plain')

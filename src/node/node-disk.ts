@@ -5,11 +5,11 @@ import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
 import { inLife, type NodeIdentity, saveIdentity } from '../cluster/identity.ts'
 import type { RaftStore } from '../cluster/raft-store.ts'
+import type { RefusedDisk } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from './node.ts'
 import type { BootIdentity, NodeStore, RaftSave } from './ports.ts'
-import type { RefusedDisk } from './refused-disk.ts'
 import type { StoredCopies } from './stored-copies.ts'
 
 export interface NodeDiskParts {

@@ -1,10 +1,10 @@
 /** The start of a cluster node whose data directory is known to lack what it had confirmed. It takes part in nothing on that state. */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
+import { lostStateText, rejoinAdvice } from '../cluster/refused-disk.ts'
 import { nodesText } from '../engine/api/cluster-findings.ts'
 import { afterLostState, goOnAsBackup, rejoin } from '../engine/joining/rejoin.ts'
 import { sleep } from '../io/clock.ts'
-import { lostStateText, rejoinAdvice } from '../node/refused-disk.ts'
 import type { ClusterOptions } from './cluster.ts'
 import type { Peers } from './peers/network.ts'
 

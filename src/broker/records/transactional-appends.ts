@@ -17,6 +17,8 @@ export interface TransactionalAppendsParts {
   readonly markers: Pick<MarkerWriter, 'verificationsOf'>
   readonly clock: Clock
   readonly storage: Pick<Storage, 'history' | 'topicByName'>
+  /** Called when the first batch of a transaction in a partition has its outcome. */
+  readonly onBegin?: () => void
 }
 
 export interface TransactionalBatch {
@@ -55,11 +57,11 @@ export class TransactionalAppends {
     const { producerId } = batch.header
     const queue = this.#queues.get(partition)?.get(producerId)
     if (queue === undefined && this.#isOpen(asked) && !this.#isLeftOpen(asked)) return partition.append(batch, acks)
-    return new Promise(resolve => {
+    return new Promise<AppendOutcome>(resolve => {
       const waiting = { ...asked, resolve }
       if (queue === undefined) this.#begin([waiting])
       else queue.push(waiting)
-    })
+    }).finally(this.#parts.onBegin)
   }
 
   /** Not any more when its marker is on its way. */

@@ -38,7 +38,7 @@ export const fatesApi = peerApi(
   }),
 )
 
-const lookMs = 5000
+const scanMs = 5000
 const responseMsMax = 4000
 const askedMax = 1000
 /** Beyond the timeout. The coordinator's abort takes that long only if something is wrong. */
@@ -57,17 +57,28 @@ interface Watched {
 export class HangingTransactions {
   readonly #parts: HangingParts
   #watched = new Map<string, Watched>()
+  readonly #unsubscribe: () => void
   #timer: Timer | null = null
+  /** Whether a scan could find something new. Without it the timer stops, so an idle node does no work. */
+  #isScanDue = false
   #isClosed = false
 
   constructor(parts: HangingParts) {
     this.#parts = parts
     parts.storage.health?.addProblems(() => this.problems())
+    this.#unsubscribe = parts.storage.onChange(() => this.wake())
+    this.wake()
+  }
+
+  /** To be called when this node may have a new open transaction: a producer began one, or the node became a leader. */
+  wake(): void {
+    this.#isScanDue ||= this.#parts.storage.topicByName(transactionTopicName) !== undefined
     this.#schedule()
   }
 
   close(): void {
     this.#isClosed = true
+    this.#unsubscribe()
     this.#timer?.cancel()
   }
 
@@ -88,16 +99,20 @@ export class HangingTransactions {
   }
 
   #schedule(): void {
-    if (this.#isClosed) return
-    this.#timer = this.#parts.clock.setTimer(lookMs, () => {
-      this.#look().then(() => this.#schedule(), this.#parts.fail)
+    if (this.#isClosed || this.#timer !== null || !this.#isScanDue) return
+    this.#timer = this.#parts.clock.setTimer(scanMs, () => {
+      this.#scan().then(() => {
+        this.#timer = null
+        this.#schedule()
+      }, this.#parts.fail)
     })
   }
 
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     const before = this.#watched
+    this.#isScanDue = false
     this.#watched = this.#openNow(before)
-    // Most transactions end between two looks, and cost no request.
+    // Most transactions end between two scans, and cost no request.
     const lasting = [...this.#watched].flatMap(([key, one]) => (before.has(key) ? [one] : []))
     for (let from = 0; from < lasting.length; from += askedMax) {
       const some = lasting.slice(from, from + askedMax)
@@ -120,9 +135,12 @@ export class HangingTransactions {
     const found = new Map<string, Watched>()
     for (const { id, name: topic, partitions } of storage.topics()) {
       for (const partition of partitions) {
-        if (partition.leader !== storage.nodeId || !partition.isReady) continue
-        const { lastStableOffset, highWatermark, leaderEpoch, index } = partition
-        if (lastStableOffset === null || lastStableOffset >= highWatermark) continue
+        if (partition.leader !== storage.nodeId) continue
+        const { highWatermark, leaderEpoch, index } = partition
+        const lastStableOffset = partition.isReady ? partition.lastStableOffset : null
+        if (lastStableOffset !== null && lastStableOffset >= highWatermark) continue
+        this.#isScanDue = true
+        if (lastStableOffset === null) continue
         for (const producer of partition.producers()) {
           if (producer.transactionStart < 0) continue
           const key = `${id} ${index} ${producer.producerId} ${producer.transactionStart}`

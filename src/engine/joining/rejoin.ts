@@ -16,10 +16,10 @@ import {
   randomId,
   saveIdentity,
 } from '../../cluster/identity.ts'
+import { type RefusedDisk, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'
 import type { NodeDisk } from '../../node/node-disk.ts'
-import { type RefusedDisk, rejoinAdvice, statelessAdvice } from '../../node/refused-disk.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { loadKnownNodes, savePeersFile } from './known-nodes.ts'
 

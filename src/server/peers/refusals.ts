@@ -4,8 +4,8 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
+import { RefusedDisk } from '../../cluster/refused-disk.ts'
 import type { Clock } from '../../io/clock.ts'
-import { RefusedDisk } from '../../node/refused-disk.ts'
 import type { Refusal } from '../../wire/peer-handshake.ts'
 
 interface Refused {
