@@ -16,7 +16,15 @@ import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
 import type { Batch, ChainMessage, MessageOf, Peer, Standing } from './messages.ts'
 import { stateOf } from './replica.ts'
-import { fenceQuorumOf, mayLackCommitted, type Partition, partitionKey, type Replica, unsealed } from './segment.ts'
+import {
+  fenceQuorumOf,
+  isReplica,
+  mayLackCommitted,
+  type Partition,
+  partitionKey,
+  type Replica,
+  unsealed,
+} from './segment.ts'
 import {
   type CopyTarget,
   halt,
@@ -108,8 +116,9 @@ export function noteRecovered(turn: Turn, state: PartitionState, record: Partiti
 
 function isOver(recovery: Recovery, record: Partition): boolean {
   const segment = unsealed(record)
-  // Replicas of an unsealed segment change only when an operator gives some up.
-  if (segment?.id !== recovery.segment || segment.replicas.length !== recovery.replicas.length) return true
+  if (segment?.id !== recovery.segment) return true
+  // The replicas of an unsealed segment change only in a forced recovery, which keeps one of them or names a disk that has rejoined.
+  if (!recovery.replicas.every(replica => isReplica(segment, replica))) return true
   return recovery.epoch > 0 && (segment.recoveryEpoch ?? 0) > recovery.epoch
 }
 

@@ -325,9 +325,14 @@ async function returnInVain(run: NodesRun, nodeId: number): Promise<void> {
 export async function recoverPartitions(run: NodesRun, survivors: readonly number[]): Promise<void> {
   for (const { name: topic } of run.isBroken ? [] : (run.engines[0] as Engine).topics()) {
     const nodeId = run.prng.pick(survivors)
-    const plan = await ask(run, nodeId, { topic })
-    if (plan?.refusal?.includes('needs no recovery')) continue
-    const done = await ask(run, nodeId, { topic, isAccepted: true, missingNodes: plan?.missingNodes ?? [] })
+    const recover = async () => {
+      const plan = await ask(run, nodeId, { topic })
+      if (plan?.refusal?.includes('needs no recovery')) return plan
+      return ask(run, nodeId, { topic, isAccepted: true, missingNodes: plan?.missingNodes ?? [] })
+    }
+    let done = await recover()
+    for (let retries = 0; retries < 3 && done?.refusal?.endsWith('try again'); retries++) done = await recover()
+    if (done?.refusal?.includes('needs no recovery')) continue
     if (done?.refusal !== null) return run.broken('no recovery', `${topic}: ${done?.refusal}`)
     run.count('partitions recovered', done.losses.filter(({ to }) => to < 0).length)
   }
