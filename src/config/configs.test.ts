@@ -334,3 +334,11 @@ test("groups have Kafka's limits, but do not wait before their first rebalance",
   assert.deepEqual([settings.offsetsTopicPartitions, settings.offsetsTopicReplicationFactor], [50, 3])
   assert.equal(settings.offsetsTopicSegmentBytes, 104_857_600)
 })
+
+test('a boolean means the same in capital letters', () => {
+  const booleans = (brokerConfigTable as readonly ConfigDefinition[]).filter(row => row.default === 'true')
+  assert.ok(booleans.length > 2)
+  const parsed = parseBrokerConfigs(booleans.map(({ name }) => [name, 'TRUE']))
+  assert.ok(parsed.ok)
+  assert.deepEqual(parsed.configs.settings, brokerConfigs().settings)
+})

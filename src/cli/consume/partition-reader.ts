@@ -5,6 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { fetchV17, KafkaRecord, RecordsBatch } from '@platformatic/kafka'
+import { onAbort } from '../../base/on-abort.ts'
 import type { Cluster, TopicFacts } from '../client/connection.ts'
 import type { Printer } from './run.ts'
 import '../client/decoders.ts'
@@ -82,13 +83,13 @@ class PartitionReader {
         if (!isPassing(error) || ++failures > retriesMax(this.#options)) throw error
         await sleep(retryMs)
         // As long as nobody answers, the leaders are who they were.
-        await Promise.race([this.#findLeaders().catch(() => undefined), this.#aborted()])
+        await this.#unlessAborted(this.#findLeaders().catch(() => undefined))
       }
     }
   }
 
   async #turn(leader: number, positions: readonly Position[]): Promise<void> {
-    const answer = await Promise.race([this.#fetch(leader, positions), this.#aborted()])
+    const answer = await this.#unlessAborted(this.#fetch(leader, positions))
     if (answer === null) return
     for (const found of answer.responses.flatMap(({ partitions }) => partitions)) {
       const position = positions.find(({ partition }) => partition === found.partitionIndex)
@@ -141,10 +142,12 @@ class PartitionReader {
     return hasMoved
   }
 
-  #aborted(): Promise<null> {
+  #unlessAborted<T>(work: Promise<T>): Promise<T | null> {
     const { signal } = this.#options
-    if (signal.aborted) return Promise.resolve(null)
-    return new Promise(resolve => signal.addEventListener('abort', () => resolve(null), { once: true }))
+    return new Promise((resolve, reject) => {
+      if (signal.aborted) resolve(null)
+      work.then(resolve, reject).finally(onAbort(signal, () => resolve(null)))
+    })
   }
 
   async #findLeaders(): Promise<void> {
