@@ -338,7 +338,6 @@ test("groups have Kafka's limits, but do not wait before their first rebalance",
 test('a boolean means the same in capital letters', () => {
   const booleans = (brokerConfigTable as readonly ConfigDefinition[]).filter(row => row.default === 'true')
   assert.ok(booleans.length > 2)
-  const parsed = parseBrokerConfigs(booleans.map(({ name }) => [name, 'TRUE']))
-  assert.ok(parsed.ok)
-  assert.deepEqual(parsed.configs.settings, brokerConfigs().settings)
+  const inCapitals = brokerConfigs(Object.fromEntries(booleans.map(({ name }) => [name, 'TRUE'])))
+  assert.deepEqual(inCapitals.settings, brokerConfigs().settings)
 })
