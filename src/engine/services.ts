@@ -96,7 +96,17 @@ export class Services {
     this.retention = new RetentionTicks({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
     const waitsForStore = () => this.diskless?.isStalled === true
     const serviceFailures = () => [...(compute.failures ?? []), ...(this.archive?.parts.life.failures ?? [])]
-    this.health = new ClusterHealth({ clock, node, storage, others, waitsForStore, serviceFailures, onEvent })
+    const isDiskFull = () => store.room.isFull
+    this.health = new ClusterHealth({
+      clock,
+      node,
+      storage,
+      others,
+      isDiskFull,
+      waitsForStore,
+      serviceFailures,
+      onEvent,
+    })
     this.#replication = new ReplicationKeeper({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 

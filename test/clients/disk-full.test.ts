@@ -124,6 +124,10 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     assert.match(tidelog.stderr, /data: the disk is full; free some space, then start again \(ENOSPC/)
     const lines = tidelog.stderr.trim().split('\n')
     assert.equal(lines.filter(line => !line.includes('through io_uring')).length, 1, tidelog.stderr)
+    await disk.fill()
+    await using withoutAnySpace = Tidelog.spawn({ dataDir: `${disk.path}/other`, set })
+    assert.equal((await withoutAnySpace.ended()).code, 70, withoutAnySpace.stderr)
+    assert.match(withoutAnySpace.stderr, /the disk is full; free some space, then start again/)
   })
 
   it('lets groups join and commit, and is named by health and metrics all the time', async () => {
@@ -154,10 +158,31 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     assert.equal(await sent.send(client, 'still refused'), false)
     const health = await new Cli(tidelog.address).run(['health', '--http', `127.0.0.1:${tidelog.httpPort}`])
     assert.deepEqual([health.code, health.stdout.startsWith('ready, but the disk is full')], [0, true])
+    const cluster = await new Cli(tidelog.address).run(['cluster', 'health'])
+    assert.match(
+      cluster.stderr,
+      /is failing: node \d leads \d+ partitions on a full disk.*; the disk of node \d is full/,
+    )
     await disk.free()
     await eventually(30_000, 'room', async () => (await told()) === ',0')
     assert.equal(tidelog.logged('error').filter(line => line.includes('the disk is full')).length, 1)
     await tidelog.logs(/the disk has free space again/)
+  })
+
+  it('is freed by trimming a topic, as the manual says, although all its records are in the open segment', async () => {
+    await using disk = await smallDisk(96 * mib)
+    await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set, httpPort: 0 })
+    await using client = await KafkaClient.connect(tidelog.port)
+    await client.createTopic(topic, 1, { 'file.delete.delay.ms': 0 })
+    await new Sent().sendUntilRefused(client, 'before')
+    const cli = new Cli(tidelog.address)
+    await cli.text(['topic', 'trim', topic, '--before', 'end', '--yes'])
+    await cli.text(['cluster', 'health', '--wait', '30s'])
+    const sent = new Sent()
+    await eventually(30_000, 'that 30 MB fit', async () => {
+      while (sent.acknowledged.size < 300) if (!(await sent.send(client, 'after'))) return false
+      return true
+    })
   })
 
   it('is freed by the object store that was away until nothing fitted any more', { skip: skipWithoutS3 }, async () => {

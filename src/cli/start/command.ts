@@ -8,7 +8,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
-import { exitCodes, TidelogError } from '../../base/errors.ts'
+import { exitCodes, isDiskFull, TidelogError } from '../../base/errors.ts'
 import { memoryLimit, setMemoryLimit } from '../../base/memory-budget.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -145,7 +145,12 @@ function giveUpStart(log: Logger): never {
   process.exit(exitCodes.ok)
 }
 
-function failFast(log: Logger, error: unknown): never {
+function failFast(log: Logger, thrown: unknown): never {
+  // A full disk is not a bug, whichever step of the start meets it.
+  const isUnexplainedFull = isDiskFull(thrown) && !(thrown instanceof TidelogError)
+  const error = isUnexplainedFull
+    ? new TidelogError('DISK_FULL', 'the disk is full; free some space, then start again', thrown)
+    : thrown
   const fields = { component: 'server', stack: error instanceof Error ? error.stack : undefined }
   const isOperating = error instanceof TidelogError
   log.fatal(isOperating ? { component: 'server', code: error.code } : fields, oneLine(sentenceOf(error)))

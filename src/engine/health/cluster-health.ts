@@ -40,6 +40,7 @@ export interface ClusterHealthParts {
   readonly node: () => Node
   readonly storage: Pick<Storage, 'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive'>
   readonly others: () => OtherCopies | null
+  readonly isDiskFull: () => boolean
   readonly waitsForStore: () => boolean
   readonly serviceFailures: () => readonly string[]
   readonly onEvent: (event: BrokerEvent) => void
@@ -127,7 +128,26 @@ export class ClusterHealth implements Health {
   }
 
   ownProblems(): readonly NodeProblem[] {
-    return [...(this.#parts.storage.archive?.missingObjects?.() ?? []), ...this.#sources.flatMap(source => source())]
+    const missing = this.#parts.storage.archive?.missingObjects?.() ?? []
+    return [...missing, ...this.#diskProblems(), ...this.#sources.flatMap(source => source())]
+  }
+
+  /** Other nodes take over the partitions of a full node where they can, so only those that it still leads cannot be written. */
+  #diskProblems(): NodeProblem[] {
+    const { isDiskFull, node, storage } = this.#parts
+    if (!isDiskFull()) return []
+    const { nodeId } = node().peer
+    const unnamed = { places: [], total: 0 }
+    const full: NodeProblem = {
+      code: 'DISK_FULL',
+      message: `the disk of node ${nodeId} is full: free some space, or enlarge it`,
+      ...unnamed,
+    }
+    const led = storage
+      .topics()
+      .flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === nodeId)).length
+    const message = `node ${nodeId} leads ${led === 1 ? '1 partition' : `${led} partitions`} on a full disk: producers wait there`
+    return led === 0 ? [full] : [full, { code: 'LEADER_DISK_FULL', message, ...unnamed }]
   }
 
   ownCorruption(): CorruptionReport {

@@ -342,6 +342,6 @@ export class Partition implements PartitionStore {
   }
 
   deleteRecords(before: Offset): ReturnType<PartitionStore['deleteRecords']> {
-    return this.#retention.deleteRecords(before)
+    return this.#retention.deleteRecords(before, this.#rolls)
   }
 }

@@ -38,11 +38,15 @@ export class PartitionRetention {
     }
   }
 
-  async deleteRecords(before: Offset): ReturnType<PartitionStore['deleteRecords']> {
+  async deleteRecords(before: Offset, rolls: PartitionRolls): ReturnType<PartitionStore['deleteRecords']> {
     const state = this.#state
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }
-    if (offset > state.logStartOffset) await this.#advanceStart(offset)
+    if (offset > state.logStartOffset) {
+      const sealing = rolls.rollIfDeleted(offset)
+      if (sealing !== null) await sealing
+      await this.#advanceStart(offset)
+    }
     // Otherwise a restart from the store could bring the records back.
     if (state.record?.config.flush === 'store') await state.node.stored.wait(state.node.metadata.applied, storedMsMax)
     if (state.isClosed) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', logStartOffset: -1 as Offset }

@@ -2,6 +2,7 @@
  * When the open segment of a partition ends: by age, or by a limit. The chain's core carries the roll out, and applies `segment.bytes` and
  * `tidelog.segment.records` to each batch itself.
  */
+import type { Offset } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
 import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { Batch } from '../api/storage.ts'
@@ -13,6 +14,10 @@ const segmentOffsetsMax = 0x7fff_ffff
 const segmentAbortedMax = 20_000
 /** A roll that was asked for and did not come is asked for again. */
 const rollAgainMs = 1000
+/** A smaller segment is not rolled for a deletion: Kafka Streams deletes all records of its internal topics twice a minute. */
+const deletedBytesMin = 1 << 20
+/** On a full disk, a roll first waits some seconds for batches that cannot be written. */
+const deletedRollMsMax = 10_000
 
 export class PartitionRolls {
   /** When the newest batch came; after a start, no earlier than that. What has no timestamps grows old by it. */
@@ -78,6 +83,14 @@ export class PartitionRolls {
     if (this.#isAged(open)) this.#roll(open, 'age')
     else this.rollIfFull()
     return null
+  }
+
+  /** Only a sealed segment can leave the disk, so one whose committed records are all below `start` is rolled. Returns a promise for that roll. */
+  rollIfDeleted(start: Offset): Promise<void> | null {
+    const open = this.#state.open
+    if (open === null || open.bytes < deletedBytesMin || this.#state.highWatermark > start || open.progress.suspect)
+      return null
+    return this.#rolled(open, 'size', deletedRollMsMax)
   }
 
   async seal(): Promise<void> {
