@@ -24,13 +24,21 @@ export class MissingObjects implements ArchiveTask {
   readonly #parts: ArchiveParts
   /** Null until this node has looked as the controller. */
   #missing: readonly NamedRange[] | null = null
+  #watching: Promise<void> | null = null
 
   constructor(parts: ArchiveParts) {
     this.#parts = parts
   }
 
   /** In such a cluster it never ends: a new controller must not wait for the next round of tasks. */
-  async look(): Promise<void> {
+  look(): Promise<void> {
+    this.#watching ??= this.#watch().finally(() => {
+      this.#watching = null
+    })
+    return this.#watching
+  }
+
+  async #watch(): Promise<void> {
     const { node, life } = this.#parts
     while (this.#isRestored) {
       if (!node().isLeader) this.#missing = null
@@ -50,6 +58,8 @@ export class MissingObjects implements ArchiveTask {
     const { metadata, isLeader } = this.#parts.node()
     if (!this.#isRestored || !isLeader) return []
     if (this.#missing === null) {
+      // An empty node may have begun its tasks before it had the metadata. The next round of tasks reports a failure.
+      this.look().catch(() => {})
       const message = 'the controller is still checking that the object store has all segments'
       return [{ code: 'CATCHING_UP', message, places: [], total: 0 }]
     }
