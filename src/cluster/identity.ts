@@ -132,6 +132,9 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
   }
 }
 
+/** A node has registered from this directory. A restore from the store confirms a start too, but saves the identity only once. */
+export const hasRun = ({ confirmed, generation }: NodeIdentity): boolean => confirmed > 0 && generation > 1
+
 /** The cluster has not accepted the new disk yet. */
 export const isRejoining = ({ takesBack, confirmed }: NodeIdentity): boolean => takesBack >= 0 && confirmed === 0
 

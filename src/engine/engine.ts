@@ -67,7 +67,7 @@ import { LookGate } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
 import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
-import { afterLostSeal, newLife, noteSegmentId } from './recovery/new-generation.ts'
+import { afterLostJournal, afterLostSeal, newLife, noteSegmentId } from './recovery/new-generation.ts'
 import { Recovery } from './recovery/recovery.ts'
 import { RestoredNode } from './recovery/restored-node.ts'
 import { takeBack } from './recovery/take-back.ts'
@@ -318,6 +318,7 @@ export class Engine implements Storage, AsyncDisposable {
       onFailure: error => this.#fail(error),
     })
     this.identity = await noteSegmentId(this.identity, restored, this.#store)
+    if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
     const { identity } = this
     // The settings of a standalone node that others have joined name no other node.
     const wasOneOfSeveral = this.clusterClock !== null && (restored.snapshot?.membership.length ?? 0) > 1

@@ -32,7 +32,7 @@ import { syncFile } from './whole-file.ts'
 
 /** A backup cannot be restored beside running nodes, and an empty directory would lose what only this one has. */
 export const withoutJournalAdvice =
-  'restore a standalone broker from a backup; without one, and in a cluster, move the files in journal/ elsewhere and start with --accept-data-loss'
+  'restore a standalone broker from a backup into another directory; without one, and in a cluster, move the files in journal/ elsewhere and start with --accept-data-loss, which gives up the records and topics that only this journal has'
 
 /** Opens all journal files and puts them in order. `fromSeq`: the oldest life that is still needed. */
 export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: number): Promise<FoundFiles> {
@@ -52,7 +52,7 @@ export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: 
     if (header && !isOurs) {
       throw new TidelogError(
         'FORMAT',
-        `the journal file ${name} belongs to another disk; move it away or restore the right folder`,
+        `the journal file ${name} belongs to another disk; move it elsewhere, and if it has replaced a file of this node, put that back`,
       )
     }
     await refuseDamaged(file, name, header, bytes, fromSeq)
@@ -75,7 +75,7 @@ function newestRun(found: readonly JournalFile[], fromSeq: number): JournalFile[
     if (file.seq !== expected) {
       throw new TidelogError(
         'CORRUPT',
-        `the journal file number ${expected} is missing (found number ${file.seq} in ${file.name})`,
+        `the journal file number ${expected} is missing (found number ${file.seq} in ${file.name}); ${withoutJournalAdvice}`,
       )
     }
   })

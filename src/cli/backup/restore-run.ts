@@ -37,7 +37,8 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   // An older state of one node, beside others that go by what it had promised since, would lose what was acknowledged.
   if (manifest.nodes > 1 && flags.allNodes !== true) {
     const whose = `this is the backup of node ${manifest.nodeId} of a cluster of ${manifest.nodes}`
-    const instead = 'start that node with an empty directory, and the others bring it up to date'
+    const instead =
+      'if its data directory is lost, start that node with an empty one, and it copies what the other nodes have; do not delete a directory that is left, as it may have the last copy of some records'
     throw new CliError(exitCodes.runtime, `${whose}: ${instead}; if all nodes are lost, restore each with --all-nodes`)
   }
   const target = resolve(dataDir)

@@ -8,7 +8,7 @@ import { isPassing, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
-import { goesOn, type NodeIdentity, sameEra, saveIdentity } from '../../cluster/identity.ts'
+import { goesOn, hasRun, type NodeIdentity, notStateless, sameEra, saveIdentity } from '../../cluster/identity.ts'
 import { hasBegunSince, lifeFrom, requestOfLife } from '../../cluster/lives.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { done, type Outcome } from '../../cluster/outcome.ts'
@@ -19,6 +19,7 @@ import type { Node } from '../../node/node.ts'
 import { requestError } from '../../node/requests.ts'
 import type { RaftOptions } from '../../raft/events.ts'
 import { untilDecided } from '../api/until-decided.ts'
+import { loadKnownNodes } from '../joining/known-nodes.ts'
 import { metadataAtStart } from './metadata-at-start.ts'
 
 export interface NewLifeParts {
@@ -52,6 +53,25 @@ export async function noteSegmentId(
 }
 
 /**
+ * A node without others whose journal is gone, or has lost its last registration, goes on like a restored backup once somebody accepts
+ * the loss. Its own metadata would refuse it otherwise. Nothing is saved here: the start may still be refused.
+ */
+export async function afterLostJournal(
+  identity: NodeIdentity,
+  restored: RaftOptions['restored'],
+  store: Pick<LogStore, 'settings' | 'isJournalDamaged' | 'damage'> & { readonly io: Pick<LogStore['io'], 'disk'> },
+): Promise<NodeIdentity> {
+  if (!store.settings.acceptDataLoss || !hasRun(identity) || identity.statelessEra !== notStateless) return identity
+  const metadata = metadataAtStart(restored, [])
+  const isGone = store.isJournalDamaged && store.damage === 0
+  if (!isGone && metadata.recordedIncarnation(identity.nodeId as NodeId) >= identity.confirmed) return identity
+  // A cluster node that was started without its cluster options.
+  if (((await loadKnownNodes(store.io.disk, identity)) ?? []).length > 0) return identity
+  const life = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
+  return { ...identity, ...life, confirmed: 0, attempted: Math.max(identity.attempted, identity.confirmed) }
+}
+
+/**
  * A standalone broker whose journal has lost the seal of a segment: its files are newer than its metadata, so nobody would ever write
  * that partition, and later ids may have been given out. It goes on like a restored backup, once somebody accepts the loss.
  */
@@ -69,7 +89,7 @@ export function afterLostSeal(
   const name = `${metadata.topics.get(lost.topicId)?.name}-${lost.index}`
   return new TidelogError(
     'CORRUPT',
-    `the journal has lost the newest changes of the metadata: partition ${name} has a sealed segment that is not recorded. Restore a backup, or start with --accept-data-loss to go on without those changes and the records that followed them`,
+    `the journal has lost the newest changes of the metadata: partition ${name} has a sealed segment that is not recorded. Restore a backup into another directory, or start with --accept-data-loss to go on without those changes and the records that followed them`,
   )
 }
 

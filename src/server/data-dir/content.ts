@@ -6,7 +6,7 @@ import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { journalDiskOf, loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { hasRun, journalDiskOf, loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { fromFile, metadataFile, startsIn } from '../../cluster/snapshot.ts'
 import type { Disk } from '../../io/disk.ts'
 import { loadCheckpointTable } from '../../log/checkpoint.ts'
@@ -67,13 +67,14 @@ export async function checkWhole(
   const journal = (await namesIn(join(journalDir, journalFolder))).filter(name => name.endsWith('.journal'))
   const partitions = await namesIn(join(path, topicsFolder))
   // A restore from the store leaves only the metadata. A node that has only ever written to its journal leaves nothing.
-  if (tables.length === 0 && journal.length === 0 && partitions.length === 0) return names.includes('metadata')
+  const isBare = tables.length === 0 && journal.length === 0 && partitions.length === 0
+  if (isBare && !(await hadJournal(path, names))) return names.includes('metadata')
   if (!names.includes('identity')) throw refusal(path, 'CORRUPT', `has records, but no file identity; ${advice}`)
   if (journal.length === 0 && !acceptDataLoss) {
     throw refusal(
       path,
       'CORRUPT',
-      `has no journal, where the newest records and topics are; ${advice}, or start with --accept-data-loss to continue without them`,
+      `has no journal, where the newest records and topics are; ${advice}, or start with --accept-data-loss to continue without them (on a broker with little data, these may be all)`,
     )
   }
   const contradiction = await findContradiction(path, journalDir, tables, journal)
@@ -83,7 +84,13 @@ export async function checkWhole(
   return journal.length > 0 && contradiction === null
 }
 
-const advice = 'restore a complete copy into an empty directory'
+const advice = 'restore a complete copy into an empty directory and keep this one'
+
+/** The folder of the topics is made together with the journal. */
+async function hadJournal(path: string, names: readonly string[]): Promise<boolean> {
+  const identity = names.includes(topicsFolder) ? await loadIdentity(nodeDisk(path)) : null
+  return identity !== null && hasRun(identity)
+}
 
 function refusal(path: string, code: 'CONFIG' | 'CORRUPT', what: string): TidelogError {
   return new TidelogError(code, `data directory ${path}: ${what}`)

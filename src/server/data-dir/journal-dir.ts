@@ -159,7 +159,8 @@ async function mustBeUnused(path: string, dataDir: string): Promise<void> {
   const isPromised = owner !== null && ownersLink?.id === owner.id
   if (!isPromised && (await namesIn(join(path, journalFolder))).length === 0) return
   const whose = owner === null ? '' : ` (last used with ${owner.directory})`
-  const advice = 'check that both disks are mounted, and empty it only if that data directory is lost'
+  const advice =
+    'check that both disks are mounted; only if that data directory is lost, move these files elsewhere, and keep them: they may be the last copy of its newest records'
   throw refusal(path, `has a journal that does not belong to ${dataDir}${whose}; ${advice}`)
 }
 

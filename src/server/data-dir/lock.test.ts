@@ -219,10 +219,12 @@ describe('a volume without locks', { skip: skipWithout('strace') }, () => {
 })
 
 describe('a file in the place of the lock', () => {
-  it('is refused when it has content', async () => {
+  it('is refused when it has content, until it is removed', async () => {
     await using dir = await tempDir()
     await writeFile(join(dir.path, '.lock'), 'of another program')
     await assert.rejects(lockDataDir(dir.path), { code: 'CONFIG', message: /\.lock: .* content of another program/ })
+    await rm(join(dir.path, '.lock'))
+    await (await lockDataDir(dir.path)).release()
   })
 })
 
