@@ -60,6 +60,7 @@ export class Backend implements AsyncDisposable {
     this.#peers = options.cluster?.peers ?? null
     this.#onFatal = options.onFatal
     this.#known = options.cluster?.attach?.(engine, error => options.onFatal(asError(error))) ?? null
+    engine.health.addNotes(() => this.#peers?.complaints?.notes ?? [])
     engine.onRenamed = () => this.#meet()
   }
 

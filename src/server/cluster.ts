@@ -59,7 +59,7 @@ export interface ClusterOptions {
 
 /** The other nodes, whatever lies between. */
 export type PeerLinks = Pick<Peers, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
-  Partial<Pick<Peers, 'refuseDisks'>>
+  Partial<Pick<Peers, 'refuseDisks' | 'complaints'>>
 
 export interface ClusterPlace {
   readonly identity: NodeIdentity

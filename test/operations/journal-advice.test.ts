@@ -99,8 +99,9 @@ describe('a journal that is gone', () => {
 
   it('before the metadata was ever saved is given up with all topics', async () => {
     const first = await at.start('young')
-    await create(first, 'orders')
+    await create(first, 'orders', 1)
     await append(first, 'orders', 'one')
+    await untilFlushed(first.dataDir)
     await first.kill()
     await rm(at.pathOf('young/journal'), { recursive: true })
     assert.match(await lastWords(at.spawn('young')), /has no journal, .* these may be all/)
@@ -127,6 +128,27 @@ describe('a journal with a group that is destroyed', () => {
     await node.logs(/may have lost records from offset 2 on; it takes no appends until a start with --accept-data-loss/)
     await node.stop()
     await endsWith(['one', 'two'], accept)
+  })
+})
+
+describe('a data directory with files of different times', () => {
+  it('is left as it is when the backup is restored', async () => {
+    const { dir, refusal, endsWith } = await copyOf('killed')
+    await cp(at.pathOf('stopped/identity'), join(dir, 'identity'))
+    assert.match(
+      await refusal(),
+      /different times .* restore a complete copy into an empty directory and keep this one/,
+    )
+    await rename(dir, `${dir}-kept`)
+    await offline.text(['restore', at.pathOf('backups'), '--data-dir', dir])
+    await endsWith(['one', 'two'])
+  })
+
+  it('whose journal lacks the last starts goes on after --accept-data-loss', async () => {
+    const { name, dir, endsWith } = await copyOf('stopped')
+    await cp(at.pathOf('killed/identity'), join(dir, 'identity'))
+    await assert.rejects(at.start(name), /older copy/)
+    await endsWith(['one'], accept)
   })
 })
 

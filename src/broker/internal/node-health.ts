@@ -23,6 +23,7 @@ export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive'
         waitsForStore: storage.health?.waitsForStore ?? false,
         problems: storage.health?.ownProblems() ?? [],
         serviceFailures: storage.health?.serviceFailures ?? [],
+        notes: storage.health?.ownNotes() ?? [],
       }
     },
     failed: (_request, error) => ({

@@ -71,6 +71,7 @@ export interface ClusterNote {
     | 'STORE_FAILING'
     | 'METADATA_LARGE'
     | 'ONE_ADDRESS'
+    | 'FOREIGN_CLUSTER'
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
   readonly message: string

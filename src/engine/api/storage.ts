@@ -22,7 +22,7 @@ import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
-import type { ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
+import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
 import type { DepartureService, Drain } from './departures.ts'
 import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
@@ -142,6 +142,10 @@ export interface Health {
   addProblems(source: () => readonly NodeProblem[]): void
   /** What only this node knows of. */
   ownProblems(): readonly NodeProblem[]
+  /** Adds a source of `ownNotes`. */
+  addNotes(source: () => readonly ClusterNote[]): void
+  /** The notes that only this node knows of. */
+  ownNotes(): readonly ClusterNote[]
   /** The corrupt replicas of this node. */
   ownCorruption(): CorruptionReport
   /** This node started from a backup, and has not yet corrected what the metadata says of its replicas. */
@@ -151,7 +155,11 @@ export interface Health {
   /** A sentence for each worker thread or background task of this node that does not work. */
   readonly serviceFailures: readonly string[]
   /** Asks all nodes that are up for their corrupt replicas, and for other problems that only they know of. */
-  askNodes(): Promise<{ readonly corruption: CorruptionReport; readonly nodeProblems: readonly ClusterProblem[] }>
+  askNodes(): Promise<{
+    readonly corruption: CorruptionReport
+    readonly nodeProblems: readonly ClusterProblem[]
+    readonly nodeNotes: readonly ClusterNote[]
+  }>
   /** A command of feature level 10, which a node of an earlier release that is down does not block. */
   proposeRepair(command: Command): Promise<Outcome>
 }

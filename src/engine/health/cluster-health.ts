@@ -12,6 +12,7 @@ import type { Clock } from '../../io/clock.ts'
 import { inTurns } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import {
+  type ClusterNote,
   type ClusterProblem,
   type Findings,
   metadataBehind,
@@ -56,6 +57,7 @@ export class ClusterHealth implements Health {
   readonly departures: Departures
   readonly #parts: ClusterHealthParts
   readonly #sources: (() => readonly NodeProblem[])[] = []
+  readonly #noteSources: (() => readonly ClusterNote[])[] = []
   readonly #expected = new Map<string, number>()
   /** What holds and has been logged. */
   #logged: ReadonlySet<string> = new Set()
@@ -119,7 +121,7 @@ export class ClusterHealth implements Health {
         ...this.ownProblems(),
         ...sharing.problems,
       ],
-      notes: [...notes, ...failing, ...sizeNotes(node.metadata), ...sharing.notes],
+      notes: [...notes, ...failing, ...sizeNotes(node.metadata), ...sharing.notes, ...this.ownNotes()],
     }
   }
 
@@ -148,6 +150,14 @@ export class ClusterHealth implements Health {
       .flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === nodeId)).length
     const message = `node ${nodeId} leads ${led === 1 ? '1 partition' : `${led} partitions`} on a full disk: producers wait there`
     return led === 0 ? [full] : [full, { code: 'LEADER_DISK_FULL', message, ...unnamed }]
+  }
+
+  addNotes(source: () => readonly ClusterNote[]): void {
+    this.#noteSources.push(source)
+  }
+
+  ownNotes(): readonly ClusterNote[] {
+    return this.#noteSources.flatMap(source => source())
   }
 
   ownCorruption(): CorruptionReport {
@@ -183,7 +193,8 @@ export class ClusterHealth implements Health {
     const failing = responses.flatMap(([nodeId, health]) => servicesFailing(nodeId, health?.serviceFailures ?? []))
     const others = responses.flatMap(([, health]) => (health?.problems ?? []) as readonly NodeProblem[])
     const nodeProblems = [...others, ...storeProblems, ...waiting, ...restoring, ...failing]
-    return { corruption: this.#corruptionWith(replicas), nodeProblems }
+    const nodeNotes = responses.flatMap(([, health]) => (health?.notes ?? []) as readonly ClusterNote[])
+    return { corruption: this.#corruptionWith(replicas), nodeProblems, nodeNotes }
   }
 
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {

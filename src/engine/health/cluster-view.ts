@@ -99,12 +99,12 @@ export async function viewCurrentCluster(
   topics: () => readonly Topic[],
   affectedMax: number,
 ): Promise<ClusterView> {
-  const { corruption, nodeProblems = [] } = (await storage.health?.askNodes()) ?? {}
+  const { corruption, nodeProblems = [], nodeNotes = [] } = (await storage.health?.askNodes()) ?? {}
   const isCurrent = storage.quorum().leaderId >= 0 && (await storage.catchUp())
   const view = viewCluster(storage, topics(), affectedMax, corruption)
   const behind = isCurrent || view.problems.some(mayBeOld) ? [] : [metadataBehind(storage.nodeId)]
   const problems = gravestFirst([...view.problems, ...named(nodeProblems, topics(), affectedMax), ...behind])
-  return { ...view, status: statusOf(problems), problems }
+  return { ...view, status: statusOf(problems), problems, notes: [...view.notes, ...nodeNotes] }
 }
 
 const named = (problems: readonly ClusterProblem[], topics: readonly Topic[], affectedMax: number) =>

@@ -52,6 +52,7 @@ export const nodeHealthApi = peerApi(
       problems: tagged(10, 0, array(problem), []),
       reachesStore: tagged(20, 0, bool, false),
       serviceFailures: tagged(30, 0, array(string), []),
+      notes: tagged(40, 0, array(struct({ code: string, message: string })), []),
     },
   }),
 )
@@ -66,6 +67,7 @@ export interface NodeHealth {
   readonly waitsForStore: boolean
   readonly problems: readonly (Omit<NodeProblem, 'code'> & { readonly code: string })[]
   readonly serviceFailures: readonly string[]
+  readonly notes: readonly { readonly code: string; readonly message: string }[]
 }
 
 /** Null for a node that did not respond. */

@@ -1,17 +1,42 @@
 /** What keeps another node away, told once: those who are refused come again every second. */
-import type { NodeId } from '../../base/ids.ts'
+import { type NodeId, topicIdText } from '../../base/ids.ts'
+import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import type { Clock } from '../../io/clock.ts'
+import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
+import type { Greeting } from './greeting.ts'
+
+/** Health names a caller from another cluster for this long after its last call. */
+const foreignMs = 15_000
 
 export class Complaints {
   readonly #log: RateLimitedLog
   /** Of nodes that this one was told of: what strangers say about themselves takes no memory. */
   readonly #said = new Map<NodeId, Set<string>>()
   readonly #isKnown: (nodeId: NodeId) => boolean
+  readonly #clock: Clock
+  /** Only the newest. */
+  #foreign: { readonly message: string; readonly atMs: number } | null = null
 
   constructor(log: Logger, clock: Clock, isKnown: (nodeId: NodeId) => boolean) {
     this.#log = new RateLimitedLog(log, clock)
     this.#isKnown = isKnown
+    this.#clock = clock
+  }
+
+  /** For health. */
+  get notes(): readonly ClusterNote[] {
+    if (this.#foreign === null || this.#clock.monotonicMs() - this.#foreign.atMs > foreignMs) return []
+    return [{ code: 'FOREIGN_CLUSTER', message: this.#foreign.message }]
+  }
+
+  /** At the end of each handshake that another node has begun. */
+  noteCaller(greeting: Greeting, self: NodeFacts, host: string): void {
+    const peer = greeting.is === 'agreed' ? greeting.agreement.peer : greeting.is === 'refused' ? greeting.peer : null
+    if (peer?.clusterId == null || self.clusterId === null || peer.clusterId === self.clusterId) return
+    const caller = `node ${peer.nodeId} of another cluster (${topicIdText(peer.clusterId)}) at ${host}`
+    const message = `node ${self.nodeId} is called by ${caller}, which expects one of its own nodes at this address: check --peers and --join in both clusters, and which one your clients use`
+    this.#foreign = { message, atMs: this.#clock.monotonicMs() }
   }
 
   /** `kind`: one of a few words. */

@@ -158,12 +158,12 @@ export class Peers implements Network<PeerMessage>, Calls {
   /** Somebody was told who this node is, and is somebody of the cluster, or may be. */
   onAsked: ((asker: NodeFacts) => void) | null = null
   onJoin: ((joiner: Joiner) => void) | null = null
+  readonly complaints: Complaints
   readonly #settings: PeerSettings
   readonly #parts: PeerParts
   readonly #timing: PeerTiming
   readonly #transport: PeerTransport
   readonly #memory: BufferPool
-  readonly #complaints: Complaints
   readonly #secret: Introduction['secret']
   #facts: NodeFacts
   #factsFor = (_peer: NodeFacts | null) => this.#facts
@@ -204,7 +204,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     })
     this.#transport = parts.transport ?? plainTransport
     this.#memory = parts.memory ?? frameMemory
-    this.#complaints = new Complaints(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
+    this.complaints = new Complaints(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
     this.#refusals = new Refusals(parts.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
     this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
@@ -227,7 +227,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const server = () => net.createServer({ noDelay: true, pauseOnConnect: true }, socket => peers.#admit(socket))
     peers.#servers = await bind({ ...settings.listen, portOption: 'peer-port', server })
     // Out of descriptors, most likely; the kernel keeps who comes waiting.
-    for (const one of peers.#servers) one.on('error', error => peers.#complaints.say(null, 'accept', error.message))
+    for (const one of peers.#servers) one.on('error', error => peers.complaints.say(null, 'accept', error.message))
     return peers
   }
 
@@ -498,6 +498,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const stream: PeerStream = greet({ makeSocket, handshake, clock, timeoutMs, memory: this.#memory }, greeting => {
       ended()
       this.#strangers.delete(stream)
+      this.complaints.noteCaller(greeting, this.#facts, accepted.remoteAddress ?? 'unknown')
       if (greeting.is === 'failed') this.#noteStranger(greeting.error, stream.firstByte, where)
       else if (greeting.is === 'refused') this.#noteRefused(greeting, where)
       else {
@@ -517,7 +518,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   #noteStranger(error: Error, firstByte: number | null, where: string): void {
     if (!(error instanceof ProtocolError)) return
     if (firstByte === tlsHandshakeByte) {
-      this.#complaints.say(
+      this.complaints.say(
         null,
         'tls',
         `a connection from ${where} uses TLS, and this node does not: give all nodes --tls-cert, --tls-key and --tls-ca, or none`,
@@ -525,7 +526,7 @@ export class Peers implements Network<PeerMessage>, Calls {
       return
     }
     const stranger = { self: this.#facts, peer: null, where, versions: null, dialer: 'peer' } as const
-    this.#complaints.say(null, 'garbage', refusalText({ why: 'garbage', ...stranger }))
+    this.complaints.say(null, 'garbage', refusalText({ why: 'garbage', ...stranger }))
   }
 
   #noteRefused(greeting: Extract<Greeting, { readonly is: 'refused' }>, where: string): void {
@@ -535,7 +536,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#settings.contacts)
       return
     const sentence = refusalText({ why, self: this.#factsFor(peer), peer, where, versions, dialer: 'peer' })
-    this.#complaints.say(peer?.nodeId ?? null, why, sentence)
+    this.complaints.say(peer?.nodeId ?? null, why, sentence)
   }
 
   #welcome(agreement: Agreement, stream: PeerStream): void {
@@ -616,7 +617,7 @@ export class Peers implements Network<PeerMessage>, Calls {
         for (const node of nodes) this.#learn(node)
       },
       onUp: () => {
-        this.#complaints.forget(nodeId)
+        this.complaints.forget(nodeId)
         this.#troubles.delete(nodeId)
         this.#absentSinceMs.delete(nodeId)
         this.#refusals.letIn(nodeId)
@@ -680,7 +681,7 @@ export class Peers implements Network<PeerMessage>, Calls {
       return
     }
     if (kind !== 'no answer') this.#refusals.note(nodeId, kind, sentence)
-    if (!this.#isClosed) this.#complaints.say(nodeId, kind, sentence)
+    if (!this.#isClosed) this.complaints.say(nodeId, kind, sentence)
   }
 
   #isAbsentForLong(nodeId: NodeId): boolean {

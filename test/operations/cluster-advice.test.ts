@@ -1,0 +1,172 @@
+/** Node 1 of a real cluster has one mishap after another, and follows the advice that it gets. The cluster is healthy after each. */
+import assert from 'node:assert/strict'
+import { cp, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import {
+  accept,
+  append,
+  create,
+  healthyValues,
+  lastWords,
+  offline,
+  reportOf,
+  small,
+  untilFlushed,
+  untilHealthy,
+} from '../support/advice.ts'
+import { destroyGroup, findInJournal, moveFiles, zeroSector } from '../support/damaged-journal.ts'
+import { cliAt, ready, site, waitMs } from '../support/stateless-site.ts'
+import { steadyPort, type Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
+
+/** Three nodes. `orders` has three replicas. `sole` is only on node 1, with the record `sealed` in a segment file. */
+async function threeNodes() {
+  const at = await site(small)
+  const peers: string[] = []
+  for (const id of [1, 2, 3]) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
+  const spawn = (id: number, ...flags: string[]) =>
+    at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers.join(','), ...flags)
+  const [first, second] = [spawn(1), spawn(2), spawn(3)]
+  const values: string[] = []
+  const cluster = {
+    ...at,
+    peers,
+    dir: first.dataDir,
+    first,
+    second,
+    spawnFirst(...flags: string[]): Tidelog {
+      cluster.first = spawn(1, ...flags)
+      return cluster.first
+    },
+    async produce(value: string): Promise<void> {
+      await cliAt(second).text(['produce', 'orders'], `${value}\n`)
+      values.push(value)
+      await untilHealthy(second)
+    },
+    async hasAll(): Promise<void> {
+      await cluster.first.ready()
+      assert.deepEqual(await healthyValues(cluster.first), values)
+    },
+    async fill(): Promise<void> {
+      await ready(first, second)
+      await untilHealthy(first)
+      await create(first, 'orders')
+      await create(first, 'sole', 1, [1])
+      await append(first, 'sole', 'sealed')
+      await untilFlushed(first.dataDir)
+      await cluster.produce('first')
+    },
+  }
+  return cluster
+}
+
+describe('a node of a cluster', () => {
+  let at: Awaited<ReturnType<typeof threeNodes>>
+  before(async () => {
+    at = await threeNodes()
+    await at.fill()
+  })
+  after(() => at[Symbol.asyncDispose]())
+
+  const moveJournal = /in a cluster, move the files in journal\/ elsewhere and start with --accept-data-loss/
+  for (const [name, what, damage, said] of [
+    [
+      'header',
+      'has a corrupt header',
+      async (dir, name) => zeroSector((await findInJournal(dir, name)).path, 0),
+      moveJournal,
+    ],
+    ['entries', 'lacks metadata entries', destroyGroup, moveJournal],
+    [
+      'absent',
+      'is gone',
+      dir => rm(join(dir, 'journal'), { recursive: true }),
+      /has no journal, .* --accept-data-loss/,
+    ],
+  ] as [string, string, (dir: string, topic: string) => Promise<void>, RegExp][]) {
+    it(`whose journal ${what} rejoins with its segment files, and no record is lost`, async () => {
+      for (const topic of [`topic-${name}`, `later-than-${name}`]) await create(at.first, topic)
+      await at.produce(name)
+      await at.first.kill()
+      await damage(at.dir, `topic-${name}`)
+      assert.match(await lastWords(at.spawnFirst()), said)
+      if (said === moveJournal) await moveFiles(join(at.dir, 'journal'), at.pathOf(`aside-${name}`))
+      await at.spawnFirst(accept).ready()
+      await reportOf(at.first, ({ problems }) => problems.some(one => /cluster recover --topic sole/.test(one.message)))
+      await cliAt(at.first).text(['cluster', 'recover', '--topic', 'sole', '--partition', '0', accept])
+      await at.hasAll()
+      assert.deepEqual(await healthyValues(at.first, 'sole'), ['sealed'])
+    })
+  }
+
+  it('whose directory was copied in part starts from a complete copy', async () => {
+    await at.produce('copied')
+    await at.first.stop()
+    await cp(at.dir, at.pathOf('complete'), { recursive: true })
+    await rm(join(at.dir, 'identity'))
+    assert.match(await lastWords(at.spawnFirst()), /no file identity; restore a complete copy into an empty directory/)
+    await rename(at.dir, at.pathOf('partial'))
+    await cp(at.pathOf('complete'), at.dir, { recursive: true })
+    at.spawnFirst()
+    await at.hasAll()
+    assert.deepEqual(await healthyValues(at.first, 'sole'), ['sealed'])
+  })
+
+  it('whose backup is refused starts empty, and gets what the other nodes have', async () => {
+    await cliAt(at.first).text(['topic', 'delete', 'sole', '--yes'])
+    await cliAt(at.first).text(['backup', at.pathOf('backups')])
+    await at.produce('after the backup')
+    await at.wipe(at.first)
+    const { stderr } = await offline.run(['restore', at.pathOf('backups'), '--data-dir', at.dir])
+    assert.match(stderr, /if its data directory is lost, start that node with an empty one.*do not delete a directory/)
+    at.spawnFirst()
+    await at.hasAll()
+  })
+
+  it('that is removed as dead loses only the offsets that the command names, and is replaced', async () => {
+    await create(at.first, 'frail', 1000, [1])
+    await append(at.first, 'frail', 'lost')
+    await at.wipe(at.first)
+    const cli = cliAt(at.second)
+    const remove = ['cluster', 'remove', '1', '--dead']
+    const said = await eventually(waitMs, 'the advice', async () =>
+      /only node 1 .*/.exec((await cli.run(remove)).stderr),
+    )
+    assert.match(said[0], /has offsets from 0 on of frail-0; --accept-data-loss gives them up/)
+    await cli.text([...remove, accept])
+    at.spawnFirst()
+    await at.hasAll()
+    await cli.text(['produce', 'frail'], 'new\n')
+    assert.deepEqual(await healthyValues(at.second, 'frail'), ['new'])
+  })
+
+  it('that another cluster calls is named by the health of every node', async () => {
+    const own = await steadyPort()
+    await (await at.start('foreign')).stop()
+    const called = (at.peers[1] as string).replace('2@', '5@')
+    await using _foreign = at.spawn('foreign', '--node-id', '1', '--peers', `1@127.0.0.1:${own},${called}`)
+    for (const node of [at.second, at.first]) {
+      const { status, notes } = await reportOf(node, ({ notes }) => notes.some(one => one.code === 'FOREIGN_CLUSTER'))
+      assert.equal(status, 'healthy')
+      assert.match(JSON.stringify(notes), /node 2 is called by node 1 of another cluster/)
+    }
+  })
+})
+
+it('a stateless node whose directory is refused starts with an empty one', async () => {
+  await using at = await site(small)
+  const founder = await at.founders('node', 3)
+  const [first, , third] = await ready(founder(1), founder(2), founder(3))
+  await create(first, 'orders')
+  await cliAt(first).text(['produce', 'orders'], 'one\n')
+  await third.stop()
+  await rename(third.dataDir, at.pathOf('old'))
+  const [replacement] = await ready(founder(3))
+  await untilHealthy(first)
+  await at.wipe(replacement)
+  await rename(at.pathOf('old'), third.dataDir)
+  assert.match(await lastWords(founder(3)), /The object store has all its records, .* with an empty data directory/)
+  await rm(third.dataDir, { recursive: true })
+  assert.deepEqual(await healthyValues((await ready(founder(3)))[0]), ['one'])
+})
