@@ -192,8 +192,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#settings = settings
     this.#parts = parts
     this.#timing = { ...defaultTiming, ...parts.timing }
-    const { greetingMs, greetingMsMax } = this.#timing
-    this.#routes = new Routes(peers, greetingMs, greetingMsMax)
+    this.#routes = new Routes(peers, this.#timing.greetingMs, this.#timing.greetingMsMax)
     this.#contacts = reachForContacts(settings.contacts ?? [], {
       clock: parts.clock,
       self: () => this.#facts,
