@@ -13,7 +13,7 @@ export class RefusedDisk extends TidelogError {
 
 /** Safe whatever the directory holds. */
 export const rejoinAdvice =
-  'Do not delete the directory: it may have the last copy of some records. If the node is to run on it, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
+  'Do not delete the directory: it may have the last copy of some records. If the node has a newer directory, start it with that one. If it is to run on this one, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
 
 export const lostStateText = (nodeId: number): string =>
   `this data directory lacks writes that node ${nodeId} has confirmed to other nodes, as after a rollback to a snapshot or the loss of its journal`
