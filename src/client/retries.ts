@@ -1,4 +1,5 @@
 /** Repeats a call while the broker is unavailable: during a restart, or until a cluster has a new leader. */
+import { backoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
@@ -34,7 +35,7 @@ export class Retries {
 
   /** Waits longer after each failure, with jitter, so that workers do not return to a restarted node all at once. */
   backOff(signal?: AbortSignal): Promise<void> {
-    const delayMs = Math.min(backoffMsMin * 2 ** this.#failures++, backoffMsMax) * (0.5 + Math.random() / 2)
+    const delayMs = backoffMs(this.#failures++, backoffMsMin, backoffMsMax) * (0.5 + Math.random() / 2)
     const release = keepAlive()
     return new Promise(resolve => {
       const end = () => {

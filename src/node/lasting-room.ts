@@ -3,6 +3,8 @@
  * a segment; each time the others let the node take part again, its partitions begin new segments, and once more when the room is gone. So the
  * wait doubles for one that fills again soon.
  */
+import { nextBackoffMs } from '../base/backoff.ts'
+
 const waitMs = { min: 10_000, max: 600_000 }
 const soonMs = 3_600_000
 
@@ -15,7 +17,7 @@ export class LastingRoom {
     const roomMs = nowMs - this.#fullMs
     if (!isFull) return roomMs >= this.#waitMs
     if (roomMs >= soonMs) this.#waitMs = waitMs.min
-    else if (roomMs >= this.#waitMs) this.#waitMs = Math.min(2 * this.#waitMs, waitMs.max)
+    else if (roomMs >= this.#waitMs) this.#waitMs = nextBackoffMs(this.#waitMs, waitMs.max)
     this.#fullMs = nowMs
     return false
   }

@@ -2,6 +2,7 @@
  * The one way in which a store is asked until it answers: the same request with the same bytes, so that one which was done, but not
  * answered, does no harm; after 100 ms, then after twice as long each time, up to 30 s. Whoever asks says how to wait, and when to give up.
  */
+import { nextBackoffMs } from '../base/backoff.ts'
 import type { TidelogError } from '../base/errors.ts'
 import { isStoreError, type ObjectStore } from '../io/object-store.ts'
 
@@ -13,7 +14,7 @@ type Wait = (waitMs: number, error: TidelogError) => Promise<void>
 
 /** What asking again does not change is passed on at once. */
 export async function askAgain<T>(ask: () => Promise<T>, wait: Wait): Promise<T> {
-  for (let waitMs = firstWaitMs; ; waitMs = Math.min(waitMs * 2, waitMsMax)) {
+  for (let waitMs = firstWaitMs; ; waitMs = nextBackoffMs(waitMs, waitMsMax)) {
     try {
       return await ask()
     } catch (error) {

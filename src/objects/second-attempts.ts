@@ -12,6 +12,7 @@
  * A put may be done twice, so one that asks for a new object may find its own. Its body must stay unchanged after the response, since not every
  * store can cancel.
  */
+import { nextBackoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { ObjectStore } from '../io/object-store.ts'
@@ -82,7 +83,7 @@ class SecondAttempts {
       timer = clock.setTimer(waitMs, () => {
         other?.abort()
         other = new AbortController()
-        againAfter(Math.max(waitMs, Math.min(2 * waitMs, laterWaitMsMax)))
+        againAfter(Math.max(waitMs, nextBackoffMs(waitMs, laterWaitMsMax)))
         attempt(other)
       })
     }

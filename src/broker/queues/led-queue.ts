@@ -2,6 +2,7 @@
  * The driver of one queue: one share group on one partition that this node leads, under one owner epoch. It feeds the core with reads,
  * time and configs, and after every step passes on what the core wants: a write, a timer, dead letters, a waiting consumer.
  */
+import { nextBackoffMs } from '../../base/backoff.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
@@ -298,7 +299,7 @@ export class LedQueue implements Changing {
   #pauseAfter(miss: ReadMiss): void {
     // Retention came first; the next step counts the records as expired.
     if (miss === 'OFFSET_OUT_OF_RANGE' && (this.core.nextRead() ?? never) < this.partition.logStartOffset) return
-    const lengthMs = Math.min(Math.max(2 * (this.#pause?.lengthMs ?? 0), pauseMsMin), pauseMsMax)
+    const lengthMs = Math.max(nextBackoffMs(this.#pause?.lengthMs ?? 0, pauseMsMax), pauseMsMin)
     const isError = miss !== 'late' && miss !== 'empty' && miss !== 'OFFSET_NOT_AVAILABLE'
     const error = miss === 'OFFSET_OUT_OF_RANGE' ? 'KAFKA_STORAGE_ERROR' : isError ? miss : 'NONE'
     this.#pause = { untilMs: this.#host.clock.monotonicMs() + lengthMs, lengthMs, error }

@@ -7,6 +7,7 @@
  * batch overtakes another. A batch goes into the next round only if it is certainly not in the log. After any other retriable outcome the client
  * retries, so the batches behind it get the same error.
  */
+import { nextBackoffMs } from '../../base/backoff.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -182,7 +183,7 @@ export class AppendQueue {
       // The callback may be inside a step of the chain's core, which takes no batch then.
       if (this.#partition.leader !== leader) void Promise.resolve().then(() => this.#wake())
     })
-    this.#backoffMs = Math.min(2 * this.#backoffMs, backoffMsMax)
+    this.#backoffMs = nextBackoffMs(this.#backoffMs, backoffMsMax)
     this.#stopWaiting = () => {
       timer.cancel()
       unsubscribe()

@@ -4,6 +4,7 @@
  *
  * Only the library's retry loop is replaced. A retry therefore sends the same producer id and sequence numbers, and is not written twice.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type Callback,
@@ -14,6 +15,7 @@ import {
   type ProducerOptions,
   ProtocolError,
 } from '@platformatic/kafka'
+import { backoffMs } from '../../base/backoff.ts'
 import { everyError } from '../terminal/failure.ts'
 
 const backoffMsMin = 100
@@ -60,8 +62,8 @@ export class RetryingProducer extends Producer {
       this.#failures++
       // The partition may have another leader by now.
       this.clearMetadata()
-      const backoffMs = Math.min(backoffMsMin * 2 ** (errors.length - 1), backoffMsMax, Math.max(leftMs(), 0))
-      sleep(backoffMs, null, { signal }).then(() => operation(onEnd, this.#failures), giveUp)
+      const waitMs = Math.min(backoffMs(errors.length - 1, backoffMsMin, backoffMsMax), Math.max(leftMs(), 0))
+      sleep(waitMs, null, { signal }).then(() => operation(onEnd, this.#failures), giveUp)
     }
     operation(onEnd, this.#failures)
   }

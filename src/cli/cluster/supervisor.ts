@@ -6,6 +6,7 @@
  *
  * A stop asks all nodes at once. Who has not ended when the time for it is over is killed: what it acknowledged is on its disk.
  */
+import { backoffMs } from '../../base/backoff.ts'
 import { exitCodes } from '../../base/errors.ts'
 import { unreachable } from '../../base/invariant.ts'
 
@@ -163,7 +164,7 @@ function onEnded(
     return [{ do: 'say', text }, ...whenWhole(supervisor), ...endWhenAllAre(supervisor)]
   }
   node.phase = 'resting'
-  const ms = wasReady ? restMs : Math.min(restMs * 2 ** node.failures++, restMsMax)
+  const ms = wasReady ? restMs : backoffMs(node.failures++, restMs, restMsMax)
   const text = `${how}; restarting it in ${ms === restMs ? 'a second' : `${ms / 1000} seconds`}`
   return [
     { do: 'say', text },

@@ -5,6 +5,7 @@
  * What goes to the same node in the same turn rides in one request. A partition that cannot take its marker holds up nobody: others do
  * not wait for the request that it is in.
  */
+import { backoffMs } from '../../base/backoff.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
@@ -173,7 +174,7 @@ export class MarkerSender {
 
   #retry(errand: Errand): void {
     if (this.#isClosed) return
-    const delayMs = Math.min(checkMs * 2 ** Math.min(errand.attempts, 10), retryMsMax)
+    const delayMs = backoffMs(errand.attempts, checkMs, retryMsMax)
     errand.notBeforeMs = this.#parts.clock.monotonicMs() + delayMs
     this.#later.push(errand)
     this.#check()

@@ -5,6 +5,7 @@
  *
  * A shared object is let go when each of its segments is uploaded whole. Segments that keep the oldest one too long are rolled for that.
  */
+import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { commitAsWriter } from '../../chain/queries.ts'
@@ -267,7 +268,7 @@ export class Gatherer {
     for (let from = 0; from < keys.length; from += keysMax) {
       let left: readonly string[] = keys.slice(from, from + keysMax)
       for (let attempt = 0; attempt < removalsMax && left.length > 0; attempt++) {
-        if (attempt > 0) await this.#pause(retryMs << attempt)
+        if (attempt > 0) await this.#pause(backoffMs(attempt, retryMs))
         const asked = left
         left = await store.remove(asked).catch(error => {
           if (isStoreError(error)) return asked

@@ -5,6 +5,7 @@
  *   takeovers would find empty journals.
  * - The store can fence a writer. A bucket may have been copied to another server, or a proxy put before it, since the last start.
  */
+import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
@@ -43,7 +44,7 @@ export class StoreCheck {
 
   /** Rejects with `CLOSED` when it is not wanted any more. */
   async whenPassed(isWanted: () => boolean): Promise<void> {
-    for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+    for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = nextBackoffMs(pauseMs, pauseMsMax)) {
       if (!(await this.#passes())) await this.#parts.life.sleep(pauseMs)
       if (!isWanted()) throw new TidelogError('CLOSED', 'the journal has moved on')
     }

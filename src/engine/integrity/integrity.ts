@@ -10,6 +10,7 @@
  *
  * Nothing of this is stored. After a restart the core asks before it has a sealed replica counted again, and the replica is verified then.
  */
+import { backoffMs } from '../../base/backoff.ts'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { isReplica, needsNoReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
@@ -238,7 +239,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     }
     if (this.#cases.get(found.id) !== found) return
     await this.#searchUnreadable(found).catch(error => (error instanceof ReplicaGone ? null : nullIfPassing(error)))
-    this.#retry(found, Math.max(waitMs, Math.min(retryMsMin * 2 ** found.attempts++, retryMsMax)))
+    this.#retry(found, Math.max(waitMs, backoffMs(found.attempts++, retryMsMin, retryMsMax)))
   }
 
   #noteFailure(found: Case, error: unknown): void {

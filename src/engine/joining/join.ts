@@ -5,6 +5,7 @@
  *
  * The cluster gives a disk the same id however often it asks, so a join that is cut off at any step is simply repeated.
  */
+import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
 import { type NodeIdentity, newIdentity, notStateless, randomId, saveIdentity } from '../../cluster/identity.ts'
@@ -44,7 +45,7 @@ export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId>
 export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Asking): Promise<Admitted | null> {
   let said = ''
   let unreachableSinceMs: number | null = null
-  for (let restMs = restMsMin; !isStopped(); restMs = Math.min(2 * restMs, restMsMax)) {
+  for (let restMs = restMsMin; !isStopped(); restMs = nextBackoffMs(restMs, restMsMax)) {
     const responses: Exclude<ContactResponse, Admitted>[] = []
     for (const ask of contacts) {
       const response = await ask()

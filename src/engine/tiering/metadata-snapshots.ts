@@ -11,6 +11,7 @@
  * A clean stop makes a last copy, so that what changed just before it is not lost with the disk.
  */
 
+import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId, TopicId } from '../../base/ids.ts'
 import { crc32cOfRope } from '../../base/rope.ts'
@@ -260,7 +261,7 @@ export class MetadataCopies implements MetadataCopiesView {
       return Math.max(retryMsMin, isQuick ? 0 : settings.metadataMs - (clock.monotonicMs() - beganMs))
     } catch (error) {
       if (!this.#isClosed) this.#told(error instanceof Error ? error.message : String(error))
-      this.#retryMs = Math.min(this.#retryMs * 2, retryMsMax)
+      this.#retryMs = nextBackoffMs(this.#retryMs, retryMsMax)
       return this.#retryMs
     } finally {
       if (!this.#isClosed) this.#warnings.note(this.#parts.store.traits)
