@@ -3,7 +3,7 @@
  *
  * 1+ may ask for those that run for long, 2+ for ids that match a pattern.
  */
-import { linearPattern } from '../../base/linear-pattern.ts'
+import { namePattern } from '../../base/pattern.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ListTransactionsRequest, ListTransactionsResponse } from '../../wire/messages/list-transactions.ts'
@@ -26,15 +26,15 @@ export const listTransactions = handler({
 
   async handle(request: ListTransactionsRequest, { parts, principal }): Promise<ListTransactionsResponse> {
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request
-    const pattern = transactionalIdPattern === null || transactionalIdPattern === '' ? null : transactionalIdPattern
-    const compiled = pattern === null ? null : linearPattern(pattern)
-    if (pattern !== null && compiled === null) return answer('INVALID_REGULAR_EXPRESSION')
+    const pattern =
+      transactionalIdPattern === null || transactionalIdPattern === '' ? null : namePattern(transactionalIdPattern)
+    if (pattern?.ok === false) return answer('INVALID_REGULAR_EXPRESSION')
     const unknown = [...new Set(stateFilters)].filter(state => !states.has(state))
     const { error, found } = await parts.transactions.list({
       states: stateFilters,
       producerIds: producerIdFilters,
       durationMs: durationFilter,
-      pattern: compiled,
+      pattern,
     })
     const seen = found.filter(({ transactionalId }) =>
       parts.access.check(principal, accessRules.describeTransactions, transactionalId),

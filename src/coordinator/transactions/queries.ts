@@ -38,7 +38,7 @@ export function isListed(filter: ListFilter, nowMs: number): (transaction: Trans
     if (states.size > 0 && !states.has(stored.state)) return false
     if (producerIds.size > 0 && !producerIds.has(stored.producerId)) return false
     if (durationMs >= 0 && nowMs - stored.startMs < durationMs) return false
-    return pattern === null || pattern.test(transactionalId)
+    return pattern === null || pattern.matches(transactionalId)
   }
 }
 

@@ -78,7 +78,7 @@ export interface ListFilter {
   /** Running for at least so long; negative: all. */
   readonly durationMs: number
   /** For the whole id; null: all. */
-  readonly pattern: { test(transactionalId: string): boolean } | null
+  readonly pattern: { matches(transactionalId: string): boolean } | null
 }
 
 export interface ListedTransaction {

@@ -2,8 +2,7 @@
  * Finds a text or a pattern in the bytes of records. A text becomes a `RegExp` of alternatives without repetition, which is matched
  * against the bytes as Latin-1; so it is also found inside binary values. Patterns are RE2's, which takes time linear in the value.
  */
-import { createRequire } from 'node:module'
-import { estimatedPatternSize } from '../../base/pattern-size.ts'
+import { compilePattern } from '../../base/pattern.ts'
 import type { Search, SearchMatch } from '../../io/record-scan.ts'
 
 export type Excerpt = Omit<SearchMatch, 'field'>
@@ -70,17 +69,13 @@ function escapePattern(char: string): string {
 }
 
 function patternFinder({ text, matchesCase }: Search): Finder | string {
-  const tooComplex = 'the pattern is too complex'
-  if (estimatedPatternSize(text) > instructionsMax) return tooComplex
-  const { RE2JS, RE2JSSyntaxException } = createRequire(import.meta.url)('re2js') as typeof import('re2js')
-  let pattern: ReturnType<typeof RE2JS.compile>
-  try {
-    pattern = RE2JS.compile(text, matchesCase ? 0 : RE2JS.CASE_INSENSITIVE)
-  } catch (error) {
-    if (error instanceof RE2JSSyntaxException) return `the pattern is not valid: ${error.getDescription()}`
-    throw error
+  const compiled = compilePattern(text, instructionsMax, matchesCase)
+  if (!compiled.ok) {
+    return compiled.syntaxError === null
+      ? 'the pattern is too complex'
+      : `the pattern is not valid: ${compiled.syntaxError}`
   }
-  if (pattern.programSize() > instructionsMax) return tooComplex
+  const { pattern } = compiled
   // Without anchors and word boundaries, what matches in a field also matches in its batch, and one long match is faster than many.
   const seesEdges = /[$^]|\\[AzbB]/.test(text)
   return {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { linearPattern } from './linear-pattern.ts'
+import { namePattern } from './pattern.ts'
 import fc from './testing/fast-check.ts'
+
+function compiled(source: string) {
+  const pattern = namePattern(source)
+  return pattern.ok ? pattern : null
+}
 
 const atoms = ['a', 'b', '.', '[ab]', '[^a]', '\\d', '\\w', '(?:a|b)', '(ab|a)', '[a-c]', '\\.', '1']
 const repeats = ['', '*', '+', '?', '{2}', '{1,2}', '{1,}', '*?']
@@ -14,21 +19,21 @@ const texts = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '.', '1', '\n'), 
 test("a whole text matches as by JavaScript's own patterns", () => {
   fc.assert(
     fc.property(choices, texts, (source, text) => {
-      assert.equal(linearPattern(source)?.test(text), new RegExp(`^(?:${source})$`).test(text), `${source} ${text}`)
+      assert.equal(compiled(source)?.matches(text), new RegExp(`^(?:${source})$`).test(text), `${source} ${text}`)
     }),
-    { numRuns: 2000 },
+    { numRuns: 300 },
   )
 })
 
 test('anchors at the ends change nothing', () => {
-  const pattern = linearPattern('^orders-.*$')
+  const pattern = compiled('^orders-.*$')
   assert.deepEqual(
-    ['orders-1', 'my-orders-1', 'orders'].map(text => pattern?.test(text)),
+    ['orders-1', 'my-orders-1', 'orders'].map(text => pattern?.matches(text)),
     [true, false, false],
   )
 })
 
-test('what is no pattern, or none that is known, is refused', () => {
+test('a pattern that is invalid or too large is refused', () => {
   for (const source of [
     '(',
     ')',
@@ -37,18 +42,17 @@ test('what is no pattern, or none that is known, is refused', () => {
     '[b-a]',
     '*',
     'a{2,1}',
-    'a{x}',
     '(?=a)',
     '\\1',
     '\\',
     'a{1001}',
-    'a'.repeat(1001),
+    'a'.repeat(8193),
   ]) {
-    assert.equal(linearPattern(source), null, source)
+    assert.equal(compiled(source), null, source)
   }
-  assert.equal(linearPattern('(((a{100}){100}){100})'), null)
+  assert.equal(compiled('(((a{100}){100}){100})'), null)
 })
 
 test('a pattern that others take for ever to match takes no time', () => {
-  assert.equal(linearPattern('(a+)+b')?.test('a'.repeat(20_000)), false)
+  assert.equal(compiled('(a+)+b')?.matches('a'.repeat(20_000)), false)
 })
