@@ -5,27 +5,21 @@
  * tail, was never acknowledged, and is cut.
  */
 import { isDiskFull, TidelogError } from '../base/errors.ts'
-import { ropeOf } from '../base/rope.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
-import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { type FoundFiles, type Identity, type JournalFile, journalFolder } from './journal-files.ts'
 import {
-  addEntryChecksum,
   claimedFileSeq,
-  decodeEntryHeader,
   decodeFileHeader,
-  decodeGroupHeader,
   type EntryHeader,
-  entryCrcMatches,
   entryHeaderBytes,
   entryKinds,
   type GroupHeader,
   groupHeaderBytes,
-  noEntriesChecksum,
   sectorBytes,
   toSector,
   unusedFileSeq,
 } from './journal-format.ts'
+import { type CheckedGroup, findGroup, type GroupStep, JournalWalk, type Reads, scanBytes } from './journal-walk.ts'
 import { ReadWindow } from './read-window.ts'
 import { RenewableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
@@ -214,8 +208,7 @@ class Replay {
     const longest = this.#live.reduce((bytes, file) => Math.max(bytes, file.bytes), 0)
     const memory = Buffer.allocUnsafeSlow(Math.min(longest, windowBytes))
     for (let index = 0; index < this.#live.length; index++) {
-      const reader = new GroupReader(this.#live[index] as JournalFile, memory)
-      position = await this.#file(index, reader)
+      position = await this.#file(index, memory)
     }
     const proven = this.#provenThrough + 1
     if (this.#expected !== null && this.#expected < proven) this.#reportGap(this.#live.at(-1) as JournalFile, proven)
@@ -229,65 +222,54 @@ class Replay {
   }
 
   /** Replays one file; returns the position behind its last good group. */
-  async #file(index: number, reader: GroupReader): Promise<number> {
-    let position = sectorBytes
+  async #file(index: number, memory: Buffer): Promise<number> {
+    const file = this.#live[index] as JournalFile
+    const window = new ReadWindow(file.file, file.bytes, memory.length, memory)
+    const walk = new JournalWalk(file, this.#expected)
     for (;;) {
-      const group = await reader.at(position)
-      if (group !== null && (this.#expected === null || group.groupSeq === this.#expected)) {
-        const intact = await this.#group(index, reader, group)
-        if (!intact) return position
-        position += toSector(group.bytes)
-        continue
-      }
-      const later = await reader.next(position, this.#expected ?? 0)
-      if (later === null) {
+      const step = await perform(walk.next(), window)
+      if (step.is === 'gap') this.#reportGap(file, step.later.groupSeq)
+      else if (step.is === 'end') {
         await this.#endOfFile(index)
-        return position
+        return step.position
+      } else {
+        const laterGroup = step.isIntact ? null : await this.#laterGroup(index, step)
+        if (!this.#group(file, step, laterGroup)) return step.header.position
       }
-      this.#reportGap(reader.file, later.groupSeq)
-      position = later.position
     }
   }
 
-  /** False when the group was torn and the journal ends here. */
-  async #group(index: number, reader: GroupReader, group: GroupHeader): Promise<boolean> {
-    const bytes = await reader.load(group.position, group.bytes)
-    const checked = bytes === null ? nothingSound : checkEntries(reader.file, group, bytes)
-    let laterGroup: number | null = null
-    if (!checked.intact) {
-      // Looking for later groups uses the memory for other bytes.
-      for (const entry of checked.sound) entry.body = Buffer.from(entry.body)
-      laterGroup = await this.#laterGroup(index, reader, group)
-      if (laterGroup === null) {
-        this.#torn = true
-        this.#expected = group.groupSeq
-        return false
-      }
+  /** Returns false if the group is torn, so that the journal ends here. */
+  #group(file: JournalFile, group: CheckedGroup, laterGroup: number | null): boolean {
+    const { position, groupSeq, bytes } = group.header
+    if (!group.isIntact && laterGroup === null) {
+      this.#torn = true
+      this.#expected = groupSeq
+      return false
     }
-    this.#deliver(reader.file, group, checked.sound)
-    if (laterGroup !== null) {
-      const { lost, isComplete } = checked
-      this.#visitor.damage({ file: reader.file.name, fromGroup: group.groupSeq, toGroup: laterGroup, lost, isComplete })
+    const entries = group.isMixed ? [] : group.entries
+    const lost: LostBatch[] = []
+    let isComplete = !group.isMixed && entries.length === group.header.entries
+    for (const { header, at, body, isIntact } of entries) {
+      if (isIntact) {
+        this.#nextSequence = Math.max(this.#nextSequence, header.sequence + 1)
+        this.#visitor.entry(header, body, { file, position: position + at + entryHeaderBytes, groupSeq })
+      } else if (header.kind === entryKinds.batch)
+        lost.push({ segmentId: header.segmentId, base: header.base, end: header.end })
+      else isComplete = false
     }
-    this.#expected = group.groupSeq + 1
-    this.#last = { file: reader.file, position: group.position, bytes: toSector(group.bytes) }
+    if (laterGroup !== null)
+      this.#visitor.damage({ file: file.name, fromGroup: groupSeq, toGroup: laterGroup, lost, isComplete })
+    this.#expected = groupSeq + 1
+    this.#last = { file, position, bytes: toSector(bytes) }
     return true
   }
 
-  #deliver(file: JournalFile, { position, groupSeq }: GroupHeader, entries: readonly SoundEntry[]): void {
-    for (const { header, at, body } of entries) {
-      this.#nextSequence = Math.max(this.#nextSequence, header.sequence + 1)
-      this.#visitor.entry(header, body, { file, position: position + at + entryHeaderBytes, groupSeq })
-    }
-  }
-
   /** Proof that this group was durable: a later group, a later file (made only after it), or what a table says. */
-  async #laterGroup(index: number, reader: GroupReader, group: GroupHeader): Promise<number | null> {
-    const inFile = await reader.next(group.position + sectorBytes, group.groupSeq + 1)
-    if (inFile !== null) return inFile.groupSeq
-    const after = await this.#firstGroupAfter(index, group.groupSeq + 1)
+  async #laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> {
+    const after = later ?? (await this.#firstGroupAfter(index, header.groupSeq + 1))
     if (after !== null) return after.groupSeq
-    return index < this.#live.length - 1 || group.groupSeq <= this.#provenThrough ? group.groupSeq + 1 : null
+    return index < this.#live.length - 1 || header.groupSeq <= this.#provenThrough ? header.groupSeq + 1 : null
   }
 
   /** The next file's first group must be the expected one; if a later one shows up, what lies between is lost. */
@@ -298,7 +280,10 @@ class Replay {
 
   async #firstGroupAfter(index: number, groupSeqMin: number): Promise<GroupHeader | null> {
     for (const file of this.#live.slice(index + 1)) {
-      const group = await new GroupReader(file, null).next(sectorBytes, groupSeqMin)
+      const group = await perform(
+        findGroup(file, sectorBytes, groupSeqMin),
+        new ReadWindow(file.file, file.bytes, scanBytes),
+      )
       if (group !== null) return group
     }
     return null
@@ -314,112 +299,12 @@ class Replay {
   }
 }
 
-interface SoundEntry {
-  readonly header: EntryHeader
-  readonly at: number
-  body: Buffer
-}
-
-interface CheckedGroup extends Pick<JournalDamage, 'lost' | 'isComplete'> {
-  readonly intact: boolean
-  readonly sound: readonly SoundEntry[]
-}
-
-const nothingSound: CheckedGroup = { intact: false, sound: [], lost: [], isComplete: false }
-
-/** Checks every entry of a group before any is delivered: a torn group counts for nothing. */
-function checkEntries(file: JournalFile, group: GroupHeader, bytes: Buffer): CheckedGroup {
-  const sound: SoundEntry[] = []
-  const lost: LostBatch[] = []
-  let checksum = noEntriesChecksum
-  const walked = walkEntries(bytes, (header, at, body) => {
-    checksum = addEntryChecksum(checksum, bytes, at)
-    if (isIntact(bytes, at, header, body)) sound.push({ header, at, body })
-    else if (header.kind === entryKinds.batch)
-      lost.push({ segmentId: header.segmentId, base: header.base, end: header.end })
-  })
-  const damaged = walked - sound.length
-  const isWalked = walked === group.entries && file.seq === group.fileSeq
-  const intact = damaged === 0 && isWalked
-  // Some are left from an earlier write, and nothing says which.
-  if (intact && group.entriesChecksum !== noEntriesChecksum && group.entriesChecksum !== checksum) return nothingSound
-  return { intact, sound, lost, isComplete: isWalked && lost.length === damaged }
-}
-
-function isIntact(bytes: Buffer, at: number, header: EntryHeader, body: Buffer): boolean {
-  const rope = ropeOf(body)
-  if (!entryCrcMatches(bytes, at, header, rope)) return false
-  if (header.kind !== entryKinds.batch) return true
-  if (body.length < batchHeaderBytes) return false
-  const batch = readBatchHeader(body)
-  return batch.bytes === body.length && batchCrcMatches(rope, batch)
-}
-
-/**
- * Calls `visit` for every entry up to a damaged header, or to one that an earlier write left: the entries of a group are numbered
- * consecutively. Returns how many there were.
- */
-function walkEntries(bytes: Buffer, visit: (header: EntryHeader, at: number, body: Buffer) => void): number {
-  let at = groupHeaderBytes
-  let count = 0
-  let firstSequence: number | null = null
-  while (at + entryHeaderBytes <= bytes.length) {
-    const header = decodeEntryHeader(bytes, at)
-    if (header === null || at + entryHeaderBytes + header.length > bytes.length) break
-    firstSequence ??= header.sequence
-    if (header.sequence !== firstSequence + count) break
-    visit(header, at, bytes.subarray(at + entryHeaderBytes, at + entryHeaderBytes + header.length))
-    at += entryHeaderBytes + header.length
-    count++
-  }
-  return count
-}
-
-/** Several of the largest ordinary groups, so that few are read twice for lying across two stretches. */
+/** Several of the largest ordinary groups, so that few groups cross the end of the window and are read twice. */
 const windowBytes = 16 << 20
-/** For a look at a file that is not being replayed. */
-const scanBytes = 4 << 20
 
-/** One journal file, read through a window. */
-class GroupReader {
-  readonly file: JournalFile
-  readonly #window: ReadWindow
-  readonly #stretchBytes: number
-
-  constructor(file: JournalFile, memory: Buffer | null) {
-    this.file = file
-    this.#stretchBytes = memory?.length ?? scanBytes
-    this.#window = new ReadWindow(file.file, file.bytes, this.#stretchBytes, memory)
-  }
-
-  load(position: number, length: number): Promise<Buffer | null> {
-    return this.#window.load(position, length)
-  }
-
-  /** The group that starts at `position` in this life of the file, or null. */
-  async at(position: number): Promise<GroupHeader | null> {
-    const bytes = await this.load(position, groupHeaderBytes)
-    return bytes === null ? null : this.#decode(bytes, 0, position)
-  }
-
-  /** The first group at or after `position` with at least the number `groupSeqMin`. */
-  async next(position: number, groupSeqMin: number): Promise<GroupHeader | null> {
-    let from = position
-    while (from + groupHeaderBytes <= this.file.bytes) {
-      const bytes = await this.load(from, Math.min(this.#stretchBytes, this.file.bytes - from))
-      if (bytes === null) return null
-      for (let at = 0; at + groupHeaderBytes <= bytes.length; at += sectorBytes) {
-        const group = this.#decode(bytes, at, from + at)
-        if (group !== null && group.groupSeq >= groupSeqMin) return group
-      }
-      from += bytes.length
-    }
-    return null
-  }
-
-  #decode(bytes: Buffer, at: number, position: number): GroupHeader | null {
-    const group = decodeGroupHeader(bytes, at, this.file.salt)
-    if (group === null || group.fileSeq !== this.file.seq || group.position !== position) return null
-    return group.bytes >= groupHeaderBytes && position + group.bytes <= this.file.bytes ? group : null
-  }
+/** Performs the reads of a walk until its next result. */
+async function perform<T>(reads: Reads<T>, window: ReadWindow): Promise<T> {
+  let next = reads.next()
+  while (next.done !== true) next = reads.next(await window.load(next.value.position, next.value.length))
+  return next.value
 }

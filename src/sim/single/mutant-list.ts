@@ -59,11 +59,10 @@ export const mutants: readonly Mutant[] = [
           find: 'const salt = this.#random.bytes(4).readUInt32BE(0)',
           replace: 'const salt = 7',
         },
-        { file: 'src/log/journal-replay.ts', find: 'group.fileSeq !== this.file.seq || ', replace: '' },
-        { file: 'src/log/journal-replay.ts', find: ' && file.seq === group.fileSeq', replace: '' },
+        { file: 'src/log/journal-walk.ts', find: 'group.fileSeq !== file.seq || ', replace: '' },
         {
-          file: 'src/log/journal-replay.ts',
-          find: 'this.#expected === null || group.groupSeq === this.#expected',
+          file: 'src/log/journal-walk.ts',
+          find: 'this.#expected === null || header.groupSeq === this.#expected',
           replace: 'true',
         },
       ],
@@ -75,8 +74,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 200,
     bug: edit(
       'log/journal-replay.ts',
-      '#laterGroup(index: number, reader: GroupReader, group: GroupHeader): Promise<number | null> {',
-      '#laterGroup(index: number, reader: GroupReader, group: GroupHeader): Promise<number | null> { if (index >= 0) return null',
+      '#laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> {',
+      '#laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> { if (index >= 0) return null',
     ),
   },
   {
