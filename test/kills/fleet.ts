@@ -1,7 +1,9 @@
 /** A cluster of real processes whose members change: it begins as a standalone node, and all others come by `--join`. */
+
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { HealthDeadline } from '../../src/sim/health-deadline.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
@@ -29,9 +31,6 @@ interface Report {
 }
 
 const joinMsMax = 90_000
-/** A wait for health goes on while the bytes to copy get fewer: a busy machine needs minutes for thousands of small segments. */
-const firstCheckMs = 60_000
-const progressMs = 30_000
 
 export class Fleet implements AsyncDisposable {
   /** By node id. */
@@ -120,14 +119,11 @@ export class Fleet implements AsyncDisposable {
       }
       return controller
     }
-    let checkMs = performance.now() + firstCheckMs
-    for (let before = Number.POSITIVE_INFINITY; ; await sleep(200)) {
+    for (const deadline = new HealthDeadline(performance.now()); ; await sleep(200)) {
       const controller = await probe()
       if (controller !== null) return controller
-      if (performance.now() < checkMs) continue
-      if (missingBytes >= before) throw new Error(`nodes ${expected} are not healthy, and make no progress: ${why}`)
-      before = missingBytes
-      checkMs = performance.now() + progressMs
+      const missed = deadline.whyMissed(performance.now(), () => missingBytes)
+      if (missed !== null) throw new Error(`nodes ${expected}: ${missed}: ${why}`)
     }
   }
 

@@ -7,6 +7,7 @@ import { isQuorumComplete } from '../../engine/quorum.ts'
 import { type Clients, startClients } from '../cores/clients.ts'
 import { History, type HistoryEvent } from '../cores/history.ts'
 import { Oracle } from '../cores/oracle.ts'
+import { HealthDeadline } from '../health-deadline.ts'
 import { ArchiveOracle } from '../single/archive-oracle.ts'
 import type { RunReport } from '../single/simulation.ts'
 import { type Feature, NodesCluster, startLimitMs } from './cluster.ts'
@@ -34,8 +35,6 @@ export interface NodesScenario extends Wishes {
 
 export const topicName = 'orders'
 const healedLimitMs = 30_000
-/** Twice this passes before a cluster fails: a disk that was full three times gets no replicas for 40 s. */
-const progressMs = 30_000
 const quietLimitMs = 60_000
 const readLimitMs = 120_000
 /** After the last request: what clients gave up is still carried out. */
@@ -143,25 +142,12 @@ export class NodesRun extends NodesCluster {
     }
   }
 
-  /**
-   * As `tidelog cluster health --wait` at that node: returns as soon as it says "healthy". A slow disk may need minutes for hundreds of
-   * small segments, so the wait goes on while the bytes to copy get fewer.
-   */
+  /** Like `tidelog cluster health --wait` at that node, it returns as soon as the node reports "healthy". */
   async mustBeHealthy(nodeId: number): Promise<void> {
-    let checkMs = this.scheduler.nowMs + progressMs
-    let missingBytes = Number.POSITIVE_INFINITY
+    const deadline = new HealthDeadline(this.scheduler.nowMs)
     while (!this.isBroken && (await this.complete(this.health.isHealthyAt(nodeId), healthMs))?.value !== true) {
-      if (this.scheduler.nowMs >= checkMs) {
-        const before = missingBytes
-        missingBytes = this.health.missingBytes
-        checkMs += progressMs
-        if (missingBytes >= before) {
-          return this.broken(
-            'never healthy',
-            `at node ${nodeId}, no progress in ${progressMs} ms: ${this.health.problems}`,
-          )
-        }
-      }
+      const why = deadline.whyMissed(this.scheduler.nowMs, () => this.health.missingBytes)
+      if (why !== null) return this.broken('never healthy', `at node ${nodeId}, ${why}: ${this.health.problems}`)
       await this.pass(20)
     }
   }
