@@ -6,6 +6,8 @@ export CI=true NO_COLOR=1
 
 node_test=(node_modules/.bin/node --require ./test/support/compile-cache.cjs --require ./test/support/must-end.cjs --test --test-reporter=spec)
 wanted=()
+# The suites whose failed files get a second run. Only the gate names any, and only suites of real processes.
+repeatable=()
 passed=()
 failed=()
 unsteady=()
@@ -71,12 +73,11 @@ record() {
   esac
 }
 
-# again NAME: whether what failed in up to three files of Node's test runner passes when these run once more, alone. A test that fails by
-# chance is a bug, of the test or of the product, and is named at the end; but it says nothing about the change at hand. The kills, the
-# simulators and the conformance programs get no second look: what they find once is there.
+# again NAME: whether up to three failed files of a repeatable suite pass when they run once more, alone. A busy machine can starve real
+# processes. Such a test is still a bug, of the test or of the product, and the summary names it.
 again() {
   local name=$1 tests
-  case $name in unit | store | packages | clients | console | operations) ;; *) return 1 ;; esac
+  [[ " ${repeatable[*]-} " == *" $name "* ]] || return 1
   mapfile -t tests < <(node_modules/.bin/node scripts/failures.ts --tests "$said/$name")
   [ ${#tests[@]} -ge 1 ] && [ ${#tests[@]} -le 3 ] || return 1
   printf '\n=== %s, once more: %s\n' "$name" "${tests[*]}"
@@ -138,7 +139,7 @@ summary() {
   for each in ${passed[@]+"${passed[@]}"}; do echo "passed: $each"; done
   for each in ${failed[@]+"${failed[@]}"}; do echo "FAILED: $each"; done
   if [ ${#unsteady[@]} -gt 0 ]; then
-    printf '\nfailed once and passed alone, to be looked into:\n'
+    printf '\nfailed once and passed alone; fix these before the work is done:\n'
     node_modules/.bin/node scripts/failures.ts "${unsteady[@]}"
   fi
   [ ${#failed[@]} -eq 0 ] && exit 0
