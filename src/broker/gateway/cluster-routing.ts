@@ -17,6 +17,7 @@ import type { RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
 import { type Found, nothingFound, upToStable } from '../records/fetch-read.ts'
 import { viewGroupApi } from './group-view.ts'
 import { type AskedFacts, askFacts, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
@@ -49,18 +50,8 @@ const nearOffsetWaitMs = 2_000
 /** How long a leader may take for its answer beyond what it is allowed to wait. */
 const answerMs = 10_000
 
-const movedPartition: ReadonlySet<KafkaErrorName> = new Set([
-  'NOT_LEADER_OR_FOLLOWER',
-  'LEADER_NOT_AVAILABLE',
-  'OFFSET_NOT_AVAILABLE',
-])
 /** A leader may lack a segment for a while that others have, and then says that its disk does not give it. */
-const unreadable: ReadonlySet<KafkaErrorName> = new Set([...movedPartition, 'KAFKA_STORAGE_ERROR'])
-const movedGroup: ReadonlySet<KafkaErrorName> = new Set([
-  'NOT_COORDINATOR',
-  'COORDINATOR_NOT_AVAILABLE',
-  'COORDINATOR_LOAD_IN_PROGRESS',
-])
+const unreadable: ReadonlySet<KafkaErrorName> = new Set([...leaderMoved, 'KAFKA_STORAGE_ERROR'])
 
 export class ClusterRouting implements Routing {
   readonly #parts: ClusterRoutingParts
@@ -80,7 +71,6 @@ export class ClusterRouting implements Routing {
       forwarder: this.forwarder,
       isUp: nodeId => parts.storage.nodes().some(node => node.nodeId === nodeId && node.isUp),
       coordinatorOf: groupId => this.#coordinatorOf(groupId),
-      hasMoved: error => movedGroup.has(error),
     })
   }
 
@@ -172,7 +162,7 @@ export class ClusterRouting implements Routing {
         isolationLevel: +isCommitted,
         topics: [{ name: topic.name, partitions }],
       }),
-      hasMoved: ({ topics }) => isAmong(movedPartition, topics[0]?.partitions[0]),
+      hasMoved: ({ topics }) => isAmong(leaderMoved, topics[0]?.partitions[0]),
       waitMs,
     })
     const found = answer?.topics[0]?.partitions[0]
@@ -210,7 +200,7 @@ export class ClusterRouting implements Routing {
     const answer = await this.#askCoordinator(groupId, {
       api: apis.offsetFetch,
       body: () => ({ groups: [{ groupId, topics: [{ topicId: topic.id, partitionIndexes }] }] }),
-      hasMoved: ({ groups }) => isAmong(movedGroup, groups[0]),
+      hasMoved: ({ groups }) => isAmong(coordinatorMoved, groups[0]),
     })
     const group = answer?.groups[0]
     if (group === undefined) return { error: 'COORDINATOR_NOT_AVAILABLE', offsets: [] }
@@ -229,7 +219,7 @@ export class ClusterRouting implements Routing {
     const answer = await this.#askCoordinator(groupId, {
       api: apis.offsetCommit,
       body: () => ({ groupId, memberId: '', topics: [{ topicId: topic.id, partitions }] }),
-      hasMoved: ({ topics }) => isAmong(movedGroup, topics[0]?.partitions[0]),
+      hasMoved: ({ topics }) => isAmong(coordinatorMoved, topics[0]?.partitions[0]),
     })
     const done = answer?.topics[0]?.partitions[0]
     return done === undefined ? 'COORDINATOR_NOT_AVAILABLE' : errorOf(done)
@@ -249,7 +239,7 @@ export class ClusterRouting implements Routing {
     return this.#askCoordinator(asked.groupId, {
       api: viewGroupApi,
       body: () => asked,
-      hasMoved: answer => isAmong(movedGroup, answer),
+      hasMoved: answer => isAmong(coordinatorMoved, answer),
     })
   }
 

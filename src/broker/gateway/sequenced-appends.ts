@@ -18,6 +18,7 @@ import type { Clock } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { leaderMoved } from '../../wire/moved-errors.ts'
 import { timedOutAppend } from '../records/append.ts'
 
 export interface SequencedAppendsParts {
@@ -65,7 +66,6 @@ const faultsOfOne: ReadonlySet<KafkaErrorName> = new Set([
 /** The leader has forgotten this producer, or never knew where it was. */
 const lostProducer: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH'])
 const nobody = -1 as NodeId
-const notHere: ReadonlySet<KafkaErrorName> = new Set(['NOT_LEADER_OR_FOLLOWER', 'LEADER_NOT_AVAILABLE'])
 
 const crowded: AppendOutcome = {
   error: 'KAFKA_STORAGE_ERROR',
@@ -213,7 +213,8 @@ export class SequencedAppends {
         return { acks: -1, timeoutMs: waitMs, topicData }
       },
       leader: () => storage.topicById(topicId)?.partitions[index]?.leader ?? nobody,
-      hasMoved: ({ responses }) => notHere.has(kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
+      hasMoved: ({ responses }) =>
+        leaderMoved.has(kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
       waitMs,
     })
     const place = answer?.responses[0]?.partitionResponses[0]

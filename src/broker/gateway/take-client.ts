@@ -7,7 +7,8 @@ import { within } from '../../engine/api/deadline.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
-import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { Refused } from './gateway.ts'
 import { outcomeKinds, settleApi, type Taken, takeApi, type Wanted, wantedKinds } from './take-messages.ts'
 
@@ -20,7 +21,6 @@ export interface TakeClientParts {
   readonly forwarder: Forwarder
   readonly isUp: (nodeId: NodeId) => boolean
   readonly coordinatorOf: (groupId: string) => NodeId
-  readonly hasMoved: (error: KafkaErrorName) => boolean
 }
 
 interface Settled {
@@ -51,7 +51,7 @@ export class TakeClient {
   }
 
   async take(groupId: string, topic: Topic, wanted: Wanted): Promise<Taken> {
-    const { nodeId, boot, incarnation, forwarder, coordinatorOf, hasMoved } = this.#parts
+    const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#parts
     let number = ++this.#number
     let asked: NodeId | null = null
     const answer = await forwarder.ask({
@@ -67,7 +67,7 @@ export class TakeClient {
         return { ...taker, number, groupId, topicId: topic.id, wanted: wantedKinds.indexOf(wanted) }
       },
       leader: () => coordinatorOf(groupId),
-      hasMoved: ({ errorCode }) => hasMoved(kafkaErrorName(errorCode)),
+      hasMoved: ({ errorCode }) => coordinatorMoved.has(kafkaErrorName(errorCode)),
       waitMs,
     })
     if (answer === null) {

@@ -2,8 +2,9 @@
  * Stores the changes of one group's queues at its coordinator. One numbered round is in flight at a time, and carries the changes of all
  * partitions; acknowledgements that arrive meanwhile share the next one.
  */
-import { isTransient, type QueueStore, type QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
+import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 
 export interface Changing {
   /** Null if there is nothing to store. One of the following calls ends each change. */
@@ -84,7 +85,7 @@ export class Rounds {
       const errors = await store.write(groupId, round, [...writes.values()])
       for (const [i, queue] of [...writes.keys()].entries()) {
         const error = errors[i] ?? 'UNKNOWN_SERVER_ERROR'
-        if (isTransient(error) && !this.#isClosed && queue.delayed()) continue
+        if (coordinatorMoved.has(error) && !this.#isClosed && queue.delayed()) continue
         writes.delete(queue)
         if (error === 'NONE') queue.written()
         else queue.refused()

@@ -1,10 +1,10 @@
 /** The leader's side of ShareFetch and ShareAcknowledge: whole batches for members of a share group, and their acknowledgements. */
 import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
-import { isTransient } from '../../coordinator/groups/share/queue-store.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Acknowledgement, AcknowledgeType } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { Failure } from './api.ts'
 import type { AcknowledgedRange, Acquired, AcquireRequest, LeaderQueues, Member, QueuePartition } from './leader-api.ts'
 import { LedQueue, type Locked } from './led-queue.ts'
@@ -88,7 +88,7 @@ export class ShareLeader implements LeaderQueues {
     const locks: [LedQueue, Locked][] = []
     for (const queue of opened) {
       if (!(queue instanceof LedQueue)) {
-        acquired.push(nothing(isTransient(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
+        acquired.push(nothing(coordinatorMoved.has(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
         continue
       }
       const minOne = locks.length === 0

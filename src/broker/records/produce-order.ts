@@ -12,6 +12,7 @@ import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../e
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import { ProducerPace } from './producer-pace.ts'
 
@@ -25,9 +26,7 @@ export const retriable: ReadonlySet<KafkaErrorName> = new Set([
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'KAFKA_STORAGE_ERROR',
   'CONCURRENT_TRANSACTIONS',
-  'COORDINATOR_LOAD_IN_PROGRESS',
-  'COORDINATOR_NOT_AVAILABLE',
-  'NOT_COORDINATOR',
+  ...coordinatorMoved,
 ])
 
 /**

@@ -3,8 +3,9 @@ import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { BrokerParts, RequestContext } from '../request/context.ts'
 
 /**
@@ -40,12 +41,6 @@ const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown
 const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerParts) => NodeId) =>
   route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
 
-const moved: ReadonlySet<number | undefined> = new Set([
-  kafkaErrors.NOT_COORDINATOR,
-  kafkaErrors.COORDINATOR_NOT_AVAILABLE,
-  kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS,
-])
-
 /** After a coordinator's error in the middle of a transaction, kafkajs writes records twice or fails the commit. */
 const inTransaction = <A extends Api>(
   api: A,
@@ -54,7 +49,7 @@ const inTransaction = <A extends Api>(
 ) =>
   route(api, {
     partsOf: (request, { parts }) => [[ofTransaction(idOf(request), parts), request]],
-    hasMoved: response => moved.has(errorOf(response)),
+    hasMoved: response => coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE)),
   })
 
 /** Each coordinator gets its own items of the list `field`. An item is a key, or has a group id. */

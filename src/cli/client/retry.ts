@@ -1,5 +1,6 @@
 /** Which failures of reading are worth another try: brokers are started again, and leaders move. */
 import { exitCodes } from '../../base/errors.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
 import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
 
 export const retryMs = 250
@@ -10,17 +11,13 @@ export function retriesMax({ follow }: { readonly follow: boolean }): number {
 }
 
 const passing = new Set([
-  'NOT_LEADER_OR_FOLLOWER',
-  'LEADER_NOT_AVAILABLE',
+  ...leaderMoved,
   'FENCED_LEADER_EPOCH',
   'UNKNOWN_TOPIC_ID',
   'REPLICA_NOT_AVAILABLE',
   'KAFKA_STORAGE_ERROR',
   'UNKNOWN_LEADER_EPOCH',
-  'OFFSET_NOT_AVAILABLE',
-  'NOT_COORDINATOR',
-  'COORDINATOR_NOT_AVAILABLE',
-  'COORDINATOR_LOAD_IN_PROGRESS',
+  ...coordinatorMoved,
   // The client loses count of its session when a partition in it moves, and gives up.
   'INVALID_FETCH_SESSION_EPOCH',
   'FETCH_SESSION_ID_NOT_FOUND',

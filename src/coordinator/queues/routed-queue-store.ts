@@ -12,12 +12,12 @@ import type { QueueState } from '../../queues/state.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { DeleteAnswer } from '../groups/classic/events.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
 import {
   type FencedQueue,
-  isTransient,
   type LoadedQueue,
   type LoadRequest,
   type QueueStore,
@@ -161,7 +161,7 @@ export class RoutedQueueStore implements QueueStore {
       body: () => body,
       // Without an offsets topic, this node creates it.
       leader: () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId),
-      hasMoved: response => isTransient(kafkaErrorName((response as { errorCode: number }).errorCode)),
+      hasMoved: response => coordinatorMoved.has(kafkaErrorName((response as { errorCode: number }).errorCode)),
       waitMs,
     })
   }

@@ -7,6 +7,7 @@ import type { Forwarder } from '../../engine/api/forward.ts'
 import type { Clock } from '../../io/clock.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import type { AddPartitionsRequest, TopicPartition } from './requests.ts'
 import type { TransactionQuestion, TransactionVerifier } from './verifier.ts'
@@ -28,11 +29,6 @@ interface Asked {
 const waitMsMax = 5_000
 /** Questions that wait for their answer; beyond that producers are told to come again. */
 const waitingMax = 100_000
-const moved: ReadonlySet<KafkaErrorName> = new Set([
-  'NOT_COORDINATOR',
-  'COORDINATOR_NOT_AVAILABLE',
-  'COORDINATOR_LOAD_IN_PROGRESS',
-])
 
 export class AskingVerifier implements TransactionVerifier {
   readonly #parts: AskingVerifierParts
@@ -90,7 +86,7 @@ export class AskingVerifier implements TransactionVerifier {
     const request = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: !adds, version: adds ? 2 : 0 }
     if (forwarder === null || transactions.coordinatorOf(transactionalId) === nodeId) {
       const { errors } = await transactions.addPartitions(request)
-      if (forwarder === null || !moved.has(errors[0] ?? 'NONE')) return errors
+      if (forwarder === null || !coordinatorMoved.has(errors[0] ?? 'NONE')) return errors
     }
     return this.#askOther(forwarder, request)
   }
@@ -107,7 +103,7 @@ export class AskingVerifier implements TransactionVerifier {
       leader: () => this.#parts.transactions.coordinatorOf(transactionalId),
       hasMoved: ({ resultsByTransaction: [result] }) => {
         const code = result?.topicResults[0]?.resultsByPartition[0]?.partitionErrorCode
-        return code !== undefined && moved.has(kafkaErrorName(code))
+        return code !== undefined && coordinatorMoved.has(kafkaErrorName(code))
       },
       waitMs: waitMsMax,
     })
@@ -135,6 +131,6 @@ function errorOf(results: Results, { topic, partition }: TopicPartition): KafkaE
  * first.
  */
 function forProducer(error: KafkaErrorName): KafkaErrorName {
-  if (moved.has(error)) return 'NOT_ENOUGH_REPLICAS'
+  if (coordinatorMoved.has(error)) return 'NOT_ENOUGH_REPLICAS'
   return error === 'PRODUCER_FENCED' ? 'INVALID_PRODUCER_EPOCH' : error
 }

@@ -3,11 +3,11 @@
  * send them to. Another node trusts this one, so the caller's ACLs must be checked before a request is sent on.
  */
 import { type NodeId, noTopicId, topicIdText } from '../../../base/ids.ts'
-import { isTransient } from '../../../coordinator/groups/share/queue-store.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { Api } from '../../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import { coordinatorMoved, leaderMoved } from '../../../wire/moved-errors.ts'
 import type { AccessRule } from '../../access/api-permissions.ts'
 import type { RequestContext } from '../../request/context.ts'
 import { findTopic } from '../../request/find-partition.ts'
@@ -48,7 +48,9 @@ export function askCoordinator<A extends Api>(
 ) {
   const { groups, storage } = context.parts
   const coordinator = () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId)
-  return ask(context, request, coordinator, response => outcomesIn(response).some(one => isTransient(errorOf(one))))
+  return ask(context, request, coordinator, response =>
+    outcomesIn(response).some(one => coordinatorMoved.has(errorOf(one))),
+  )
 }
 
 /** One request to each leader. The result has the partitions of the leaders that responded. */
@@ -58,7 +60,7 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   requestFor: (indexes: readonly number[]) => AdminRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
-  const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => moved.has(errorOf(one)))
+  const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
     const leader = () => context.parts.storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
@@ -67,12 +69,6 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   })
   return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
 }
-
-const moved: ReadonlySet<KafkaErrorName> = new Set([
-  'NOT_LEADER_OR_FOLLOWER',
-  'LEADER_NOT_AVAILABLE',
-  'OFFSET_NOT_AVAILABLE',
-])
 
 async function ask<A extends Api>(
   context: RequestContext,

@@ -2,7 +2,7 @@
  * The stored state of queues, as a partition leader sees it from any node. A queue is one partition as one share group consumes it.
  * The group's coordinator stores its state; an implementation finds that node, and retries for a short time while it moves.
  *
- * Every call resolves. An error that `isTransient` accepts leaves the outcome open: repeat the call.
+ * Every call resolves. An error in `coordinatorMoved` leaves the outcome open: repeat the call.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
@@ -97,10 +97,4 @@ export interface StoredSummary extends QueueId {
 /** Owners with an epoch below `ownerEpoch` are fenced. */
 export interface FencedQueue extends QueueId {
   readonly ownerEpoch: number
-}
-
-export function isTransient(error: KafkaErrorName): boolean {
-  return (
-    error === 'NOT_COORDINATOR' || error === 'COORDINATOR_NOT_AVAILABLE' || error === 'COORDINATOR_LOAD_IN_PROGRESS'
-  )
 }
