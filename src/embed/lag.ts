@@ -1,5 +1,6 @@
 /** How far a group is behind: what lies between its commits and the ends of its partitions. */
 import type { Door } from '../broker/gateway/gateway.ts'
+import { lagIn } from '../broker/gateway/lag.ts'
 import { orThrow } from './failure.ts'
 
 /**
@@ -16,8 +17,8 @@ export async function lagOf(door: Door, groupId: string, topics: readonly string
     }
     const { topic } = orThrow(door.topic(name))
     for (const partition of topic.partitions) {
-      const { highWatermark, logStartOffset } = orThrow(await door.marks(topic, partition))
-      lag = (lag ?? 0) + Math.max(0, highWatermark - (offsets[partition.index] ?? logStartOffset))
+      const marks = orThrow(await door.marks(topic, partition))
+      lag = (lag ?? 0) + lagIn(marks, offsets[partition.index] ?? marks.logStartOffset, 'withDeleted')
     }
   }
   return lag

@@ -5,6 +5,7 @@ import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { StepMeter } from '../../io/steps.ts'
+import { lagIn } from '../gateway/lag.ts'
 import type { GroupLag } from './ring.ts'
 
 /** With more committed offsets on one node, the lag is not known. */
@@ -37,8 +38,8 @@ export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
   const lags: { groupId: string; topicId: TopicId; records: number }[] = []
   for (const { groupId, partition, offset } of positions) {
     const { start, end } = ends.get(partition) as LogRange
-    const records = end - Math.max(offset, start)
-    if (records <= 0) continue
+    const records = lagIn({ logStartOffset: start, highWatermark: end }, offset, 'withoutDeleted')
+    if (records === 0) continue
     const last = lags.at(-1)
     if (last?.groupId === groupId && last.topicId === partition.topicId) last.records += records
     else lags.push({ groupId, topicId: partition.topicId, records })

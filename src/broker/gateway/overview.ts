@@ -32,6 +32,7 @@ import {
   type GroupView,
   viewGroupApi,
 } from './group-view.ts'
+import { lagIn } from './lag.ts'
 import { type LeaderFacts, nothingToRead, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { Routing } from './routing.ts'
 
@@ -210,7 +211,7 @@ export class Overview {
     const view = viewOf(store, facts)
     const { highWatermark: end, logStartOffset } = view
     // Records that were deleted before they were read are not read any more, but counted by Kafka's own tools as well.
-    const lag = Math.max(end - offset, 0)
+    const lag = lagIn(view, offset, 'withDeleted')
     const first = Math.max(offset, logStartOffset) as Offset
     const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookUps)
     const lagSeconds = writtenMs === null ? null : Math.max(this.#parts.clock.nowMs() - writtenMs, 0) / 1000

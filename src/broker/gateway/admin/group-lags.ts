@@ -11,6 +11,7 @@ import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Queues } from '../../queues/api.ts'
 import type { LookUps } from '../../records/record-times.ts'
 import type { GroupView } from '../group-view.ts'
+import { lagIn } from '../lag.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'
 import { type ExtentParts, type Extents, extentsOf, sumOf } from './extents.ts'
 import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
@@ -130,9 +131,9 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
       if (counts !== undefined)
         return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...backlogOf(counts) }
       const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
-      if (offset === null || place.end === null) return { ...place, offset, jobs: null, ...unknownLag }
+      if (offset === null || extent === undefined) return { ...place, offset, jobs: null, ...unknownLag }
       // Unlike in Kafka's tools, deleted records do not count: the group will never get them.
-      const lag = Math.max(place.end - Math.max(offset, place.start ?? 0), 0)
+      const lag = lagIn(extent, offset, 'withoutDeleted')
       return { ...place, offset, jobs: null, lag, lagSeconds: lag === 0 ? 0 : lagSeconds }
     })
     const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
