@@ -1,6 +1,6 @@
 /** What programs that have tidelog inside are told when something goes wrong: always a `TidelogError`, one sentence and a code. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import type { Done, Refused } from '../broker/gateway/gateway.ts'
+import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 
 /** Kafka's errors that have a code of their own; any other is `REFUSED`. */

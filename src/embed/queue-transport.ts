@@ -1,7 +1,8 @@
 /** The calls of a queue as calls of a broker in this process. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
-import type { Done, Door, Refused } from '../broker/gateway/gateway.ts'
+import type { Door } from '../broker/gateway/gateway.ts'
+import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
 import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'

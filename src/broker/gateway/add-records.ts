@@ -5,7 +5,8 @@
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { delayHeader } from '../queues/queue-reader.ts'
-import type { Door, NewRecord, Refused } from './gateway.ts'
+import type { Door, NewRecord } from './gateway.ts'
+import type { Refused } from './outcomes.ts'
 
 export interface AddedRecord extends NewRecord {
   /** By the key when left out. The records of a call that have no key go to one partition together. */

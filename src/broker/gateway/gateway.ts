@@ -15,14 +15,9 @@ import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import type { QuotaKey } from '../../security/quota.ts'
-import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { CreateTopicsRequest, CreateTopicsResponse } from '../../wire/messages/create-topics.ts'
-import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../wire/messages/delete-topics.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import { type AccessRule, accessRules, clusterResource, topicRules } from '../access/api-permissions.ts'
-import { createTopics } from '../handlers/create-topics.ts'
-import { deleteTopics } from '../handlers/delete-topics.ts'
+import { type AccessRule, accessRules, allowAll, clusterResource, topicRules } from '../access/api-permissions.ts'
 import type { Queues } from '../queues/api.ts'
 import type { NodeQueues } from '../queues/node-queues.ts'
 import { refuseTopic } from '../records/append.ts'
@@ -31,10 +26,15 @@ import type { Found } from '../records/fetch-read.ts'
 import type { BrokerParts, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
+import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
+import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
+import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
 import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
-import type { Marks, OffsetQuery, Routing, Voter } from './routing.ts'
+import { timeoutMs } from './requests.ts'
+import type { FoundOffset, Marks, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { Taken, Wanted } from './take-messages.ts'
+import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
 
 export interface DoorParts extends BrokerParts {
   /** The second name of the client's certificate, for quotas: see `Identity`. */
@@ -45,19 +45,6 @@ export interface DoorParts extends BrokerParts {
   /** Told of what went wrong in a request; the caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
-}
-
-export interface Refused {
-  readonly error: Exclude<KafkaErrorName, 'NONE'>
-  readonly message: string
-}
-
-export type Done<T = unknown> = ({ readonly error: 'NONE' } & T) | Refused
-
-export interface NewTopic {
-  /** The broker's default when left out, as with the configs. */
-  readonly partitions?: number
-  readonly configs?: Readonly<Record<string, string>>
 }
 
 export interface NewRecord {
@@ -104,7 +91,6 @@ export type ReadDone = ({ readonly error: 'NONE' } & ReadRecords) | (Refused & {
 /** Those that hold for all doors together. */
 export type SharedQuota = Extract<QuotaKey, 'producer_byte_rate' | 'consumer_byte_rate' | 'request_percentage'>
 
-const adminWaitMs = 30_000
 const bytesMaxDefault = 1 << 20
 /** How long a read waits for records that the object store has not given yet. */
 const lateMsMax = 10_000
@@ -120,6 +106,7 @@ export class Door {
   /** Of each topic, the partition that got the last records without a key. */
   readonly #turns = new Map<TopicId, number>()
   #queues: Queues | null = null
+  #authorizedParts: BrokerParts | null = null
 
   constructor(parts: DoorParts, principal: string) {
     this.#parts = parts
@@ -186,19 +173,9 @@ export class Door {
     { partitions = -1, configs = {} }: NewTopic = {},
   ): Promise<Done<{ readonly topic: Topic }>> {
     return this.#attempt('createTopic', async () => {
-      const asked = {
-        name,
-        numPartitions: partitions,
-        replicationFactor: -1,
-        assignments: [],
-        configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
-      }
-      const request: CreateTopicsRequest = { topics: [asked], timeoutMs: adminWaitMs, validateOnly: false }
-      const context = this.#context(apis.createTopics.request.versions[1])
-      const answer = (await createTopics.handle(request, context)) as CreateTopicsResponse
-      const made = answer.topics[0]
-      const error = kafkaErrorName(made?.errorCode ?? -1)
-      if (error !== 'NONE') return { error, message: made?.errorMessage ?? sentenceOf(error, name) }
+      const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
+      const created = await createTopic(this.#context(), { name, partitions, configs: entries })
+      if (created.error !== 'NONE') return created
       const topic = this.#parts.storage.topicByName(name)
       return topic === undefined ? unknownTopic(name) : { error: 'NONE', topic }
     })
@@ -217,7 +194,7 @@ export class Door {
 
   /** Creates what a queue lacks, and stores the settings of its group that differ. */
   setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
-    return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(1), { groupId, topic, settings }))
+    return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
   }
 
   /** Runs work that calls Kafka's handlers, under this caller's ACLs and quotas. A fault becomes a refusal. */
@@ -225,14 +202,14 @@ export class Door {
     what: string,
     work: (context: RequestContext) => Promise<D>,
   ): Promise<D | Refused> {
-    return this.#attempt(what, () => work(this.#context(0)))
+    return this.#attempt(what, () => work(this.#context()))
   }
 
   /** Refuses the id of a group that is not a share group, and fails if that is unknown. Only who may describe the group is told. */
   checkQueueGroup(groupId: string): Promise<Done> {
     return this.#attempt<Done>('checkQueueGroup', async () => {
       if (this.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
-      const { error, type = 'classic' } = await this.#parts.routing.describe(groupId)
+      const { error, type = 'classic' } = await describeGroup(this.#authorizedContext(), groupId)
       if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
       if (error !== 'NONE' || type === 'share') return { error: 'NONE' }
       const kind = type === 'classic' ? 'classic consumer' : type
@@ -244,9 +221,7 @@ export class Door {
   /** The topic is gone when this resolves, and with it what groups had committed of it. */
   deleteTopic(name: string): Promise<Done> {
     return this.#attempt('deleteTopic', async () => {
-      const request: DeleteTopicsRequest = { topics: [], topicNames: [name], timeoutMs: adminWaitMs }
-      const answer = (await deleteTopics.handle(request, this.#context(5))) as DeleteTopicsResponse
-      const removed = answer.responses[0]
+      const removed = await deleteTopic(this.#context(), name)
       const error = kafkaErrorName(removed?.errorCode ?? -1)
       return error === 'NONE' ? { error } : { error, message: removed?.errorMessage ?? sentenceOf(error, name) }
     })
@@ -371,9 +346,21 @@ export class Door {
       if (found.error !== 'NONE') return found
       const store = this.#partition(found.topic, partition)
       if ('error' in store) return store
-      const { error, offset } = await this.#parts.routing.offsetAt(found.topic, store, at, isCommitted)
+      const { error, offset } = await this.#offsetAt(found.topic, store, at, isCommitted)
       return error === 'NONE' ? { error, offset } : refuse(error, `${topic}-${partition}`)
     })
+  }
+
+  async #offsetAt(
+    topic: Topic,
+    partition: PartitionStore,
+    at: OffsetQuery,
+    isCommitted: boolean,
+  ): Promise<FoundOffset> {
+    if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
+    const near = await this.#parts.routing.offsetNear(topic, partition, at.nearMs)
+    // The exact lookup does as well, and it follows a leader that has moved.
+    return near ?? offsetAt(this.#authorizedContext(), topic, partition, at.nearMs)
   }
 
   /** Where a partition begins and ends, if this node leads it; else null, and `marks` asks who does. */
@@ -383,7 +370,7 @@ export class Door {
 
   marks(topic: Topic, partition: PartitionStore): Promise<Done<Marks>> {
     return this.#attempt<Done<Marks>>('marks', async () => {
-      const { error, ...marks } = await this.#parts.routing.marks(topic, partition)
+      const { error, ...marks } = await marksOf(this.#authorizedContext(), topic, partition)
       return error === 'NONE' ? { error, ...marks } : refuse(error, `${topic.name}-${partition.index}`)
     })
   }
@@ -413,7 +400,7 @@ export class Door {
       if (refusal !== null) return refusal
       const found = this.#topic(topicRules.describe, topic)
       if (found.error !== 'NONE') return found
-      const { error, offsets } = await this.#parts.routing.committed(groupId, found.topic)
+      const { error, offsets } = await committedOffsets(this.#authorizedContext(), groupId, found.topic)
       return error === 'NONE' ? { error, offsets } : refuse(error, groupId)
     })
   }
@@ -427,7 +414,7 @@ export class Door {
       if (found.error !== 'NONE') return found
       const store = this.#partition(found.topic, partition)
       if ('error' in store) return store
-      const error = await this.#parts.routing.commit(groupId, found.topic, partition, offset, metadata)
+      const error = await commitOffset(this.#authorizedContext(), groupId, found.topic, { partition, offset, metadata })
       return error === 'NONE' ? { error } : refuse(error, groupId)
     })
   }
@@ -458,7 +445,7 @@ export class Door {
     return this.#attempt('joined', async () => {
       const refusal = this.refusal(accessRules.describeGroups, groupId)
       if (refusal !== null) return refusal
-      const { error, members, state } = await this.#parts.routing.describe(groupId)
+      const { error, members, state } = await describeGroup(this.#authorizedContext(), groupId)
       if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
       return { error: 'NONE', isJoined: members.length > 0 || !(state === 'Empty' || state === 'Dead') }
     })
@@ -568,7 +555,7 @@ export class Door {
   }
 
   /** What the handlers know of a request; nothing of it is on a connection. */
-  #context(version: number): RequestContext {
+  #context(parts: BrokerParts = this.#parts): RequestContext {
     const { clock } = this.#parts
     return {
       connection: {
@@ -580,11 +567,18 @@ export class Door {
       },
       principal: this.#principal,
       clientId: null,
-      version,
-      deadlineMs: clock.monotonicMs() + adminWaitMs,
+      // `handleHere` sets the version of each request.
+      version: 0,
+      deadlineMs: clock.monotonicMs() + timeoutMs,
       releases: [],
-      parts: this.#parts,
+      parts,
     }
+  }
+
+  /** For a request that the gateway has authorized itself. No handler checks it again, whether on this node or on another. */
+  #authorizedContext(): RequestContext {
+    this.#authorizedParts ??= { ...this.#parts, access: allowAll, forwarder: this.#parts.routing.forwarder }
+    return this.#context(this.#authorizedParts)
   }
 
   /** `more` is what a refusal has besides its error and sentence. */
@@ -620,36 +614,4 @@ export class Door {
 const unsure: Refused = {
   error: 'LEADER_NOT_AVAILABLE',
   message: 'No majority of the nodes answers, and this one may not know all topics; try again.',
-}
-
-function unknownTopic(name: string): Refused {
-  return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }
-}
-
-function denied({ refusal, operation, resource }: AccessRule, name: string): Refused {
-  return { error: refusal, message: `Not authorised for ${name}; that needs ${operation} on the ${resource}.` }
-}
-
-function refuse(error: KafkaErrorName, what: string): Refused {
-  return { error: error as Refused['error'], message: sentenceOf(error, what) }
-}
-
-/** What an error means of a topic, partition or group of that name. */
-function sentenceOf(error: KafkaErrorName, what: string): string {
-  switch (error) {
-    case 'UNKNOWN_TOPIC_OR_PARTITION':
-      return `There is no ${what}, or it was deleted meanwhile.`
-    case 'OFFSET_OUT_OF_RANGE':
-      return `The offset lies before the first or behind the last record of ${what}.`
-    case 'CORRUPT_MESSAGE':
-      return `What ${what} has at this offset is damaged.`
-    case 'KAFKA_STORAGE_ERROR':
-      return `A disk or the object store could not read or write ${what}; try again, and see the broker's log if it lasts.`
-    case 'TOPIC_AUTHORIZATION_FAILED':
-    case 'GROUP_AUTHORIZATION_FAILED':
-    case 'CLUSTER_AUTHORIZATION_FAILED':
-      return `Not authorised for ${what}.`
-    default:
-      return `${what}: ${error}.`
-  }
 }

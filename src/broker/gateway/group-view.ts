@@ -1,8 +1,9 @@
 /** A group as people are shown it. Its coordinator knows; other nodes ask it, and pass on what it says. */
 import type { Offset } from '../../base/ids.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
@@ -19,6 +20,8 @@ import {
   tagged,
 } from '../../wire/messages/schema.ts'
 import type { LookUps } from '../records/record-times.ts'
+import type { BrokerParts, RequestContext } from '../request/context.ts'
+import { errorOf, forwardToCoordinator } from './requests.ts'
 
 export interface GroupView {
   readonly described: DescribedGroup
@@ -38,6 +41,14 @@ export interface GroupOffset {
   readonly lag: number
   /** How long ago the first of them was written: 0 where there is none, null where it is not known. */
   readonly lagSeconds: number | null
+}
+
+export interface GroupSummary {
+  readonly error: KafkaErrorName
+  /** Classic if left out. */
+  readonly type?: string
+  readonly members: readonly unknown[]
+  readonly state: string
 }
 
 export interface GroupBounds {
@@ -87,6 +98,23 @@ const response = message({
 })
 
 export const viewGroupApi = peerApi('ViewGroup', request, response)
+
+/** Null when its coordinator does not answer. */
+export function viewGroup(
+  forwarder: Forwarder,
+  deps: Pick<BrokerParts, 'groups' | 'storage'>,
+  body: Body<typeof request>,
+): Promise<Body<typeof response> | null> {
+  return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])
+}
+
+/** How many members a group has, and its state. */
+export async function describeGroup({ parts }: RequestContext, groupId: string): Promise<GroupSummary> {
+  if (parts.forwarder === null) return parts.groups.view(groupId)
+  const group = await viewGroup(parts.forwarder, parts, { groupId, offsetsMax: 0, lookUpsMax: 0 })
+  if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE', members: [], state: 'Dead' }
+  return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
+}
 
 export function encodeView({ described, offsets, leftOut }: GroupView): Draft<typeof response> {
   const { type = 'classic', state, protocolType, protocol, members } = described

@@ -1,17 +1,15 @@
-/** Routing on a node that leads every partition and coordinates every group: the engine and the coordinator are called directly. */
-import type { Offset } from '../../base/ids.ts'
+/** Routing on a node that leads every partition and coordinates every group: appends and reads call the engine directly. */
 import { ropeOf } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { AppendOutcome, PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
-import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { appendBatch, rulesOf, timedOutAppend } from '../records/append.ts'
 import { type Found, readInOrder, upToStable, wantedFrom } from '../records/fetch-read.ts'
 import type { BrokerParts } from '../request/context.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import { offsetNear } from './near-offsets.ts'
-import type { Committed, FoundOffset, GroupSummary, OffsetQuery, RoutedRead, Routing, Voter } from './routing.ts'
+import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
 
 export type LocalRoutingParts = Pick<BrokerParts, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
 
@@ -20,6 +18,7 @@ const produceWaitMs = 30_000
 const nothingChanged: ReadonlySet<number> = new Set()
 
 export class LocalRouting implements Routing {
+  readonly forwarder = null
   readonly cursors = null
   readonly #parts: LocalRoutingParts
 
@@ -68,23 +67,8 @@ export class LocalRouting implements Routing {
     return (await readInOrder(wanted, bytesMax, changed))[0] as Found
   }
 
-  async offsetAt(
-    _topic: Topic,
-    partition: PartitionStore,
-    at: OffsetQuery,
-    isCommitted: boolean,
-  ): Promise<FoundOffset> {
-    if (at === 'earliest') return { error: 'NONE', offset: partition.logStartOffset }
-    if (at === 'latest') {
-      const offset = isCommitted ? partition.lastStableOffset : partition.highWatermark
-      return { error: offset === null ? 'OFFSET_NOT_AVAILABLE' : 'NONE', offset }
-    }
-    if (typeof at === 'object') return { error: 'NONE', offset: await offsetNear(partition, at.nearMs) }
-    return { error: 'NONE', offset: (await partition.findByTime(at))?.offset ?? null }
-  }
-
-  async marks(_topic: Topic, { logStartOffset, highWatermark }: PartitionStore): ReturnType<Routing['marks']> {
-    return { error: 'NONE', logStartOffset, highWatermark }
+  async offsetNear(_topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset> {
+    return { error: 'NONE', offset: await offsetNear(partition, nearMs) }
   }
 
   async views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
@@ -93,38 +77,5 @@ export class LocalRouting implements Routing {
 
   async voters(): Promise<readonly Voter[]> {
     return this.#parts.storage.quorum().voters
-  }
-
-  async committed(groupId: string, topic: Topic): Promise<Committed> {
-    const response = await this.#parts.groups.fetchOffsets({
-      groupId,
-      memberId: null,
-      memberEpoch: -1,
-      partitions: topic.partitions.map((_, partition) => ({ topic: topic.name, partition })),
-    })
-    const error = [response, ...response.partitions].find(({ error }) => error !== 'NONE')?.error ?? 'NONE'
-    return { error, offsets: response.partitions.map(({ offset }) => (offset < 0 ? null : (offset as Offset))) }
-  }
-
-  async commit(
-    groupId: string,
-    topic: Topic,
-    partition: number,
-    offset: Offset,
-    metadata: string,
-  ): Promise<KafkaErrorName> {
-    const { errors } = await this.#parts.groups.commit({
-      groupId,
-      generation: -1,
-      memberId: '',
-      instanceId: null,
-      offsets: [{ topic: topic.name, topicId: topic.id, partition, offset, leaderEpoch: -1, metadata }],
-      retentionMs: -1,
-    })
-    return errors[0] ?? 'UNKNOWN_SERVER_ERROR'
-  }
-
-  async describe(groupId: string): Promise<GroupSummary> {
-    return this.#parts.groups.view(groupId)
   }
 }

@@ -30,6 +30,7 @@ import {
   type GroupBounds,
   type GroupOffset,
   type GroupView,
+  viewGroup,
   viewGroupApi,
 } from './group-view.ts'
 import { lagIn } from './lag.ts'
@@ -152,7 +153,7 @@ export class Overview {
     const { cluster } = this.#parts
     if (cluster === null || cluster.coordinates(groupId)) return this.groupHere(groupId, bounds)
     const { offsetsMax, lookUps } = bounds
-    const answer = await cluster.viewGroup({ groupId, offsetsMax, lookUpsMax: lookUps.left })
+    const answer = await viewGroup(cluster.forwarder, this.#parts, { groupId, offsetsMax, lookUpsMax: lookUps.left })
     const error = answer === null ? 'COORDINATOR_NOT_AVAILABLE' : kafkaErrorName(answer.errorCode)
     if (error === 'GROUP_ID_NOT_FOUND') return null
     if (answer === null || error !== 'NONE') return 'LOADING'

@@ -6,14 +6,16 @@ import { groupConfig } from '../../config/group-configs.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { IncrementalAlterConfigsResponse } from '../../wire/messages/incremental-alter-configs.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import { configOperations } from '../admin/config-changes.ts'
 import { resourceTypes } from '../admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../request/context.ts'
-import type { Done, Door, Refused } from './gateway.ts'
+import type { Door } from './gateway.ts'
+import type { Done, Refused } from './outcomes.ts'
+import { handleHere } from './requests.ts'
 
 /** As a client gave them, unchecked. */
 export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
@@ -137,8 +139,9 @@ async function setConfigs(
 ): Promise<Refused | null> {
   if (changes.length === 0) return null
   const configs = changes.map(([name, value]) => ({ name, value, configOperation: configOperations.set }))
-  const request = { resources: [{ resourceType, resourceName, configs }], validateOnly }
-  const { responses } = (await incrementalAlterConfigs.handle(request, context)) as IncrementalAlterConfigsResponse
+  const body = { resources: [{ resourceType, resourceName, configs }], validateOnly }
+  const request = { api: apis.incrementalAlterConfigs, handler: incrementalAlterConfigs, body }
+  const { responses } = await handleHere(context, request)
   const error = kafkaErrorName(responses[0]?.errorCode ?? -1)
   if (error === 'NONE') return null
   const names = changes.map(([name]) => name).join(', ')

@@ -3,6 +3,7 @@
  * standalone node, `cluster-routing.ts` in a cluster. The gateway has authorized the request and found its topic before.
  */
 import type { Offset } from '../../base/ids.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../engine/api/storage.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -23,15 +24,14 @@ export interface Routing {
     nowMs: number,
   ): Promise<AppendOutcome>
   read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<Found>
-  offsetAt(topic: Topic, partition: PartitionStore, at: OffsetQuery, isCommitted: boolean): Promise<FoundOffset>
-  marks(topic: Topic, partition: PartitionStore): Promise<{ readonly error: KafkaErrorName } & Marks>
+  /** `PartitionStore.offsetNearTime` at the leader; null if the leader cannot be asked for it. */
+  offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null>
   /** As their leaders know them, in order. */
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]>
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
-  committed(groupId: string, topic: Topic): Promise<Committed>
-  commit(groupId: string, topic: Topic, partition: number, offset: Offset, metadata: string): Promise<KafkaErrorName>
-  describe(groupId: string): Promise<GroupSummary>
+  /** Sends requests about offsets and groups to their leader or coordinator. Null: this node handles them all (`requests.ts`). */
+  readonly forwarder: Forwarder | null
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
   readonly cursors: Pick<TakeClient, 'take'> | null
 }
@@ -52,20 +52,6 @@ export interface FoundOffset {
   readonly error: KafkaErrorName
   /** Null if no record is that late. */
   readonly offset: Offset | null
-}
-
-export interface GroupSummary {
-  readonly error: KafkaErrorName
-  /** Classic if left out. */
-  readonly type?: string
-  readonly members: readonly unknown[]
-  readonly state: string
-}
-
-export interface Committed {
-  readonly error: KafkaErrorName
-  /** Of each partition; null where there is none. */
-  readonly offsets: readonly (Offset | null)[]
 }
 
 /** A member of Raft's group; -1 where nothing is known. */

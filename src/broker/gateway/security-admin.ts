@@ -5,19 +5,17 @@ import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
 import { AclIndex, type Question } from '../../security/acl-index.ts'
 import { principalOf } from '../../security/principal.ts'
 import { iterationsOfNew, type ScramMechanism, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type {
-  AlterUserScramCredentialsRequest,
-  AlterUserScramCredentialsResponse,
-} from '../../wire/messages/alter-user-scram-credentials.ts'
-import type { CreateAclsResponse } from '../../wire/messages/create-acls.ts'
-import type { DeleteAclsResponse } from '../../wire/messages/delete-acls.ts'
+import type { AlterUserScramCredentialsRequest } from '../../wire/messages/alter-user-scram-credentials.ts'
 import type { Decision } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
 import { createAcls, deleteAcls, whyNoAcl } from '../handlers/acls.ts'
 import { alterUserScramCredentials } from '../handlers/scram-credentials.ts'
 import type { RequestContext } from '../request/context.ts'
-import type { Done, Door, Refused } from './gateway.ts'
+import type { Door } from './gateway.ts'
+import type { Done, Refused } from './outcomes.ts'
+import { handleHere } from './requests.ts'
 
 export interface ListedUser {
   readonly name: string
@@ -82,8 +80,9 @@ export function deleteUser(gateway: Door, name: string): Promise<Done> {
   })
 }
 
-async function alterUser(request: AlterUserScramCredentialsRequest, context: RequestContext): Promise<Done> {
-  const { results } = (await alterUserScramCredentials.handle(request, context)) as AlterUserScramCredentialsResponse
+async function alterUser(body: AlterUserScramCredentialsRequest, context: RequestContext): Promise<Done> {
+  const request = { api: apis.alterUserScramCredentials, handler: alterUserScramCredentials, body }
+  const { results } = await handleHere(context, request)
   return firstRefusal(results) ?? { error: 'NONE' }
 }
 
@@ -111,7 +110,7 @@ export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
       resourcePatternType: patternType,
       permissionType: permission,
     }))
-    const { results } = (await createAcls.handle({ creations }, context)) as CreateAclsResponse
+    const { results } = await handleHere(context, { api: apis.createAcls, handler: createAcls, body: { creations } })
     return firstRefusal(results) ?? { error: 'NONE' }
   })
 }
@@ -128,7 +127,11 @@ export function removeAcls(gateway: Door, acls: readonly Acl[]): Promise<Done<{ 
       operation: acl.operation,
       permissionType: acl.permission,
     }))
-    const { filterResults } = (await deleteAcls.handle({ filters }, context)) as DeleteAclsResponse
+    const { filterResults } = await handleHere(context, {
+      api: apis.deleteAcls,
+      handler: deleteAcls,
+      body: { filters },
+    })
     const matched = filterResults.flatMap(({ matchingAcls }) => matchingAcls)
     return firstRefusal([...filterResults, ...matched]) ?? { error: 'NONE', count: matched.length }
   })

@@ -9,7 +9,7 @@ import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
-import type { Refused } from './gateway.ts'
+import type { Refused } from './outcomes.ts'
 import { outcomeKinds, settleApi, type Taken, takeApi, type Wanted, wantedKinds } from './take-messages.ts'
 
 export interface TakeClientParts {

@@ -17,7 +17,7 @@ import {
   struct,
   uuid,
 } from '../../wire/messages/schema.ts'
-import type { Refused } from './gateway.ts'
+import type { Refused } from './outcomes.ts'
 
 /** A node and its boot, and the number that it gave the take: asked for again, the same record comes. */
 const taker = { nodeId: int32, boot: int64 }

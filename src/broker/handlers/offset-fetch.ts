@@ -14,7 +14,7 @@ import type { OffsetFetchRequest, OffsetFetchResponse } from '../../wire/message
 import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
-import { handler } from '../request/handler.ts'
+import { type Handler, handler } from '../request/handler.ts'
 
 type AskedGroup = Omit<OffsetFetchRequest['groups'][number], 'topics'> & {
   readonly requireStable: boolean
@@ -39,13 +39,7 @@ export const offsetFetch = handler({
   async handle(request: OffsetFetchRequest, context): Promise<OffsetFetchResponse> {
     // A coordinator that was replaced without knowing it would return offsets older than those its successor has accepted.
     const isConfirmed = await context.parts.storage.catchUp()
-    if (context.version >= 8) {
-      const { requireStable } = request
-      const groups = withoutRepeats(request.groups).map(group => ({ ...group, requireStable }))
-      return { groups: await Promise.all(groups.map(group => fetchGroup(group, context, isConfirmed))) }
-    }
-    const group = await fetchGroup(onlyGroup(request), context, isConfirmed)
-    return { topics: group.topics, errorCode: group.errorCode }
+    return fetchGroups(request, context, isConfirmed)
   },
 
   failed(request: OffsetFetchRequest, error, { version }): OffsetFetchResponse {
@@ -54,6 +48,29 @@ export const offsetFetch = handler({
     return { topics: group.topics, errorCode: group.errorCode }
   },
 })
+
+/**
+ * For callers on the coordinator's own node, which need no round trip to a quorum: a standalone broker cannot be replaced, and the
+ * cursors of the text protocol rely on the coordinator's lease.
+ */
+export const unconfirmedOffsetFetch: Handler = {
+  ...offsetFetch,
+  handle: (request, context) => fetchGroups(request as OffsetFetchRequest, context, true),
+}
+
+async function fetchGroups(
+  request: OffsetFetchRequest,
+  context: RequestContext,
+  isConfirmed: boolean,
+): Promise<OffsetFetchResponse> {
+  if (context.version >= 8) {
+    const { requireStable } = request
+    const groups = withoutRepeats(request.groups).map(group => ({ ...group, requireStable }))
+    return { groups: await Promise.all(groups.map(group => fetchGroup(group, context, isConfirmed))) }
+  }
+  const group = await fetchGroup(onlyGroup(request), context, isConfirmed)
+  return { topics: group.topics, errorCode: group.errorCode }
+}
 
 /** Before version 8. */
 function onlyGroup({ groupId, topics, requireStable }: OffsetFetchRequest): AskedGroup {

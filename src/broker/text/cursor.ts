@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Topic } from '../../engine/api/storage.ts'
-import type { Refused } from '../gateway/gateway.ts'
+import type { Refused } from '../gateway/outcomes.ts'
 import type { Taken, Wanted } from '../gateway/take-messages.ts'
 import { type CursorParts, type Entry, type LeftPlace, PartitionCursor } from './partition-cursor.ts'
 

@@ -3,17 +3,15 @@
  * the change stores exactly those, provided that the group is still where the preview found it.
  */
 import { topicIdText } from '../../../base/ids.ts'
-import type { Topic } from '../../../engine/api/storage.ts'
 import { apis } from '../../../wire/api-keys.ts'
-import type { OffsetCommitResponse } from '../../../wire/messages/offset-commit.ts'
 import { accessRules, topicRules } from '../../access/api-permissions.ts'
 import { deleteGroups } from '../../handlers/delete-groups.ts'
-import { offsetCommit } from '../../handlers/offset-commit.ts'
 import { alterShareGroupOffsets } from '../../handlers/reset-share-group-offsets.ts'
 import type { RequestContext } from '../../request/context.ts'
-import type { Done, Refused } from '../gateway.ts'
+import { commitOffsets, type TopicCommits } from '../offsets.ts'
+import type { Done, Refused } from '../outcomes.ts'
+import { askCoordinator, done, outcomeOf, outdated, refusalOf, refuseStale, topicFor } from '../requests.ts'
 import { groupPositions, type LagParts, positionsMax } from './group-lags.ts'
-import { askCoordinator, done, outcomeOf, outdated, refusalOf, refuseStale, topicFor } from './requests.ts'
 import { locate, partitionsAt, type Wanted } from './targets.ts'
 import type { Move, ResetPreview } from './types.ts'
 
@@ -63,11 +61,11 @@ export async function resetGroup(
   const standing = await standingOf(parts, groupId)
   if (standing.error !== 'NONE') return standing
   if (standing.members > 0) return hasMembers(groupId)
-  const topics: MovesOfTopic[] = []
+  const topics: TopicCommits[] = []
   for (const [name, ofTopic] of Map.groupBy(moves, ({ topic }) => topic)) {
     const checked = checkMoves(context, name, ofTopic, standing)
     if (checked.error !== 'NONE') return checked
-    topics.push({ topic: checked.topic, moves: ofTopic })
+    topics.push({ topic: checked.topic, offsets: ofTopic.map(({ partition, to: offset }) => ({ partition, offset })) })
   }
   const results = await (standing.isQueue ? resetQueues : commitOffsets)(context, groupId, topics)
   const failed = (results ?? [undefined]).map(outcomeOf).find(({ error }) => error !== 'NONE') ?? done
@@ -113,34 +111,10 @@ function checkMoves(context: RequestContext, name: string, moves: readonly Move[
   return outdated(`The group has moved in ${name}-${overtaken.partition} since the preview. Nothing was changed.`)
 }
 
-interface MovesOfTopic {
-  readonly topic: Topic
-  readonly moves: readonly Move[]
-}
-
-async function commitOffsets(context: RequestContext, groupId: string, all: readonly MovesOfTopic[]) {
-  const topics = all.map(({ topic, moves }) => ({
-    name: topic.name,
-    topicId: topic.id,
-    partitions: moves.map(({ partition: partitionIndex, to: committedOffset }) => ({
-      partitionIndex,
-      committedOffset,
-      committedLeaderEpoch: -1,
-      committedMetadata: '',
-    })),
-  }))
-  const asNoMember = { generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null }
-  const body = { groupId, ...asNoMember, retentionTimeMs: -1, topics }
-  const request = { api: apis.offsetCommit, handler: offsetCommit, body }
-  const resultsIn = (response: OffsetCommitResponse) => response.topics.flatMap(({ partitions }) => partitions)
-  const response = await askCoordinator(context, groupId, request, resultsIn)
-  return response && resultsIn(response)
-}
-
-async function resetQueues(context: RequestContext, groupId: string, all: readonly MovesOfTopic[]) {
-  const topics = all.map(({ topic, moves }) => ({
+async function resetQueues(context: RequestContext, groupId: string, all: readonly TopicCommits[]) {
+  const topics = all.map(({ topic, offsets }) => ({
     topicName: topic.name,
-    partitions: moves.map(({ partition: partitionIndex, to: startOffset }) => ({ partitionIndex, startOffset })),
+    partitions: offsets.map(({ partition: partitionIndex, offset: startOffset }) => ({ partitionIndex, startOffset })),
   }))
   const request = { api: apis.alterShareGroupOffsets, handler: alterShareGroupOffsets, body: { groupId, topics } }
   const response = await askCoordinator(context, groupId, request, whole => [whole])

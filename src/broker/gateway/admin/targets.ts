@@ -1,11 +1,9 @@
 /** Turns a target such as "latest" or a time into an offset of each partition, for the previews of a trim and of a reset. */
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
-import { apis } from '../../../wire/api-keys.ts'
-import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
-import { listOffsets } from '../../handlers/list-offsets.ts'
 import type { RequestContext } from '../../request/context.ts'
-import type { Done } from '../gateway.ts'
-import { askLeaders, errorOf, timeoutMs } from './requests.ts'
+import { type ExactQuery, listedOffsets } from '../offsets.ts'
+import type { Done } from '../outcomes.ts'
+import { errorOf } from '../requests.ts'
 import type { Target } from './types.ts'
 
 export interface Located {
@@ -31,10 +29,10 @@ export async function locate(
 ): Promise<Done<{ readonly located: readonly Located[] }>> {
   const found = partitionsAt(topic, indexes)
   if (found.error !== 'NONE') return found
-  const offsetsAt = (timestamp: number) => listedOffsets(context, topic, found.partitions, timestamp)
+  const offsetsAt = (at: ExactQuery) => knownOffsets(context, topic, found.partitions, at)
   const [starts, ends, atTime] = await Promise.all([
-    offsetsAt(listOffsetsTimes.earliest),
-    offsetsAt(listOffsetsTimes.latest),
+    offsetsAt('earliest'),
+    offsetsAt('latest'),
     target.to === 'time' ? offsetsAt(target.value) : null,
   ])
   const located: Located[] = []
@@ -86,22 +84,13 @@ function offsetOf(target: Target, { start, end, timed = -1, position }: Known): 
 }
 
 /** Of the partitions whose leaders told them. */
-async function listedOffsets(
+async function knownOffsets(
   context: RequestContext,
-  { name }: Topic,
+  topic: Topic,
   partitions: readonly PartitionStore[],
-  timestamp: number,
+  at: ExactQuery,
 ): Promise<ReadonlyMap<number, number>> {
-  const results = await askLeaders(
-    context,
-    partitions,
-    indexes => {
-      const asked = indexes.map(partitionIndex => ({ partitionIndex, timestamp, currentLeaderEpoch: -1 }))
-      const body = { replicaId: -1, isolationLevel: 0, topics: [{ name, partitions: asked }], timeoutMs }
-      return { api: apis.listOffsets, handler: listOffsets, body }
-    },
-    ({ topics }) => topics[0]?.partitions ?? [],
-  )
+  const results = await listedOffsets(context, topic, partitions, at)
   const told = [...results.values()].filter(result => errorOf(result) === 'NONE')
   return new Map(told.map(({ partitionIndex, offset = -1 }) => [partitionIndex, offset]))
 }

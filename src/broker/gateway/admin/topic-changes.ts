@@ -1,13 +1,11 @@
 /** Creates, grows, trims and deletes topics through Kafka's handlers. A change of a topic never reaches a later one of the same name. */
-import { noTopicId, topicIdText } from '../../../base/ids.ts'
+import { topicIdText } from '../../../base/ids.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { accessRules } from '../../access/api-permissions.ts'
 import { createPartitions } from '../../handlers/create-partitions.ts'
-import { createTopics } from '../../handlers/create-topics.ts'
 import { deleteRecords, whyNotTrimmed } from '../../handlers/delete-records.ts'
-import { deleteTopics } from '../../handlers/delete-topics.ts'
 import type { RequestContext } from '../../request/context.ts'
-import type { Done } from '../gateway.ts'
+import type { Done } from '../outcomes.ts'
 import {
   askLeaders,
   done,
@@ -17,27 +15,16 @@ import {
   type SeenTopic,
   timeoutMs,
   topicFor,
-} from './requests.ts'
+} from '../requests.ts'
+import { type AskedTopic, createTopic, deleteTopic } from '../topics.ts'
 import { locate, partitionsAt, type Wanted } from './targets.ts'
 import type { Cut, TrimPreview } from './types.ts'
 
-export interface AskedTopic {
-  readonly name: string
-  /** The broker's defaults when left out. */
-  readonly partitions?: number | undefined
-  readonly replicationFactor?: number | undefined
-  readonly configs: readonly { readonly name: string; readonly value: string }[]
-}
-
-export async function createTopic(context: RequestContext, asked: AskedTopic): Promise<Done<{ readonly id: string }>> {
-  const { name, partitions: numPartitions = -1, replicationFactor = -1, configs } = asked
-  const stale = await refuseStale(context)
-  if (stale !== null) return stale
-  const topics = [{ name, numPartitions, replicationFactor, assignments: [], configs }]
-  const body = { topics, timeoutMs, validateOnly: false }
-  const [made] = (await handleHere(context, { api: apis.createTopics, handler: createTopics, body })).topics
-  const outcome = outcomeOf(made)
-  return outcome.error === 'NONE' ? { ...done, id: topicIdText(made?.topicId ?? noTopicId) } : outcome
+export async function createIfCurrent(
+  context: RequestContext,
+  asked: AskedTopic,
+): Promise<Done<{ readonly id: string }>> {
+  return (await refuseStale(context)) ?? createTopic(context, asked)
 }
 
 export async function growTopic(context: RequestContext, seen: SeenTopic, count: number): Promise<Done> {
@@ -48,12 +35,10 @@ export async function growTopic(context: RequestContext, seen: SeenTopic, count:
   return outcomeOf(results[0])
 }
 
-export async function deleteTopic(context: RequestContext, seen: SeenTopic): Promise<Done> {
+export async function deleteSeenTopic(context: RequestContext, seen: SeenTopic): Promise<Done> {
   const found = (await refuseStale(context)) ?? topicFor(context, accessRules.deleteTopics, seen)
   if (found.error !== 'NONE') return found
-  const body = { topics: [{ name: null, topicId: found.topic.id }], topicNames: [], timeoutMs }
-  const { responses } = await handleHere(context, { api: apis.deleteTopics, handler: deleteTopics, body })
-  return outcomeOf(responses[0])
+  return outcomeOf(await deleteTopic(context, found.topic))
 }
 
 export async function previewTrim(

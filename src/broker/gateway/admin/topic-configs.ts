@@ -11,8 +11,8 @@ import { type ConfigSource, describeTopicConfigs } from '../../admin/described-c
 import { alterIncrementally } from '../../handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../../request/context.ts'
 import { storageNodeCount } from '../../request/replica-placement.ts'
-import type { Done } from '../gateway.ts'
-import { done, outcomeOf, outdated, refusalOf, refuseStale, type SeenTopic, topicFor } from './requests.ts'
+import type { Done } from '../outcomes.ts'
+import { done, outcomeOf, outdated, refusalOf, refuseStale, type SeenTopic, topicFor } from '../requests.ts'
 import type { ConfigChange, ShownConfig, TopicConfigs } from './types.ts'
 
 const sources = { 1: 'topic', 2: 'node', 3: 'cluster', 4: 'broker', 5: 'default' } as const satisfies Record<

@@ -5,7 +5,7 @@
  * the guess by what it finds.
  */
 import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
-import type { Done, Refused } from '../gateway.ts'
+import type { Done, Refused } from '../outcomes.ts'
 import { type BatchSource, joined, readStored, type StoredBatches } from './stored-batches.ts'
 
 export interface OffsetRange {

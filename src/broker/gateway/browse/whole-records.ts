@@ -1,6 +1,7 @@
 /** Records with all their bytes: one record, or an export. An export goes partition by partition, so it holds one step at a time. */
 import type { ExportFormat, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
-import type { Done, Door } from '../gateway.ts'
+import type { Door } from '../gateway.ts'
+import type { Done } from '../outcomes.ts'
 import { PartitionScan, stepBytesMax, stepBytesMin } from './partition-scan.ts'
 import { type Place, placesOf, type Selection } from './selection.ts'
 

@@ -1,6 +1,6 @@
 /** The routes of users and ACLs, and those of sessions. */
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
-import type { Done, Refused } from '../../../broker/gateway/gateway.ts'
+import type { Done, Refused } from '../../../broker/gateway/outcomes.ts'
 import * as admin from '../../../broker/gateway/security-admin.ts'
 import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'

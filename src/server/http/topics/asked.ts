@@ -1,6 +1,6 @@
 /** Reads the queries and bodies of the routes for topics and groups, and turns the gateway's refusals into responses. */
 import type { Target } from '../../../broker/gateway/admin/types.ts'
-import type { Done } from '../../../broker/gateway/gateway.ts'
+import type { Done } from '../../../broker/gateway/outcomes.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'

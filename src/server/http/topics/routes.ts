@@ -2,17 +2,18 @@
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
 import { deadJobs } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../broker/gateway/admin/group-changes.ts'
-import type { SeenTopic } from '../../../broker/gateway/admin/requests.ts'
 import {
-  createTopic,
-  deleteTopic,
+  createIfCurrent,
+  deleteSeenTopic,
   growTopic,
   previewTrim,
   trimTopic,
 } from '../../../broker/gateway/admin/topic-changes.ts'
 import { changeConfigs, describeConfigs } from '../../../broker/gateway/admin/topic-configs.ts'
 import type { ConfigChange, Cut, Move } from '../../../broker/gateway/admin/types.ts'
-import type { Done, Door } from '../../../broker/gateway/gateway.ts'
+import type { Door } from '../../../broker/gateway/gateway.ts'
+import type { Done } from '../../../broker/gateway/outcomes.ts'
+import type { SeenTopic } from '../../../broker/gateway/requests.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall, ReadRoutes } from '../read-route.ts'
@@ -97,7 +98,7 @@ async function create({ gateway, body }: WriteCall): Promise<Reply> {
       ([name, value]) => ({ name, value: textIn(value, `the config ${name.slice(0, 100)}`) }),
     ),
   }
-  const { id } = await carryOut(gateway, context => createTopic(context, asked))
+  const { id } = await carryOut(gateway, context => createIfCurrent(context, asked))
   return { status: 201, body: { name: asked.name, id }, logged: { topic: asked.name } }
 }
 
@@ -107,7 +108,7 @@ function topicIn(name: string, id: unknown): SeenTopic {
 
 async function removeTopic({ gateway, name, body }: WriteCall): Promise<Reply> {
   const topic = topicIn(name, objectIn(body ?? {}, 'the body', ['id']).id)
-  return { status: 200, body: await carryOut(gateway, context => deleteTopic(context, topic)) }
+  return { status: 200, body: await carryOut(gateway, context => deleteSeenTopic(context, topic)) }
 }
 
 async function grow({ gateway, name, body }: WriteCall): Promise<Reply> {

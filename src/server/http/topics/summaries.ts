@@ -4,7 +4,6 @@ import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
 import { groupLags, groupPositions, type LagParts } from '../../../broker/gateway/admin/group-lags.ts'
 import { RecentLags } from '../../../broker/gateway/admin/recent-lags.ts'
-import { done } from '../../../broker/gateway/admin/requests.ts'
 import type {
   GroupDetails,
   GroupLag,
@@ -14,6 +13,7 @@ import type {
   TopicSummaries,
   TopicSummary,
 } from '../../../broker/gateway/admin/types.ts'
+import { done } from '../../../broker/gateway/requests.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'

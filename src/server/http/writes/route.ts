@@ -1,5 +1,6 @@
 /** A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body, which has passed the guard and is authenticated. */
-import type { Door, Refused, SharedQuota } from '../../../broker/gateway/gateway.ts'
+import type { Door, SharedQuota } from '../../../broker/gateway/gateway.ts'
+import type { Refused } from '../../../broker/gateway/outcomes.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
 import type { Sessions } from '../../auth/sessions.ts'
 import type { HttpCaller } from '../callers.ts'

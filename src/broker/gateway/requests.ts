@@ -1,18 +1,19 @@
 /**
- * Kafka's admin requests for callers that have no Kafka connection: handled here, or at the leader or coordinator that a client would
+ * Kafka's requests for callers that have no Kafka connection: handled here, or at the leader or coordinator that a client would
  * send them to. Another node trusts this one, so the caller's ACLs must be checked before a request is sent on.
  */
-import { type NodeId, noTopicId, topicIdText } from '../../../base/ids.ts'
-import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
-import type { Api } from '../../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { Body, Draft } from '../../../wire/messages/schema.ts'
-import { coordinatorMoved, leaderMoved } from '../../../wire/moved-errors.ts'
-import type { AccessRule } from '../../access/api-permissions.ts'
-import type { RequestContext } from '../../request/context.ts'
-import { findTopic } from '../../request/find-partition.ts'
-import type { Handler } from '../../request/handler.ts'
-import type { Done, Refused } from '../gateway.ts'
+import { type NodeId, noTopicId, type TopicId, topicIdText } from '../../base/ids.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
+import type { AccessRule } from '../access/api-permissions.ts'
+import type { BrokerParts, RequestContext } from '../request/context.ts'
+import { findTopic } from '../request/find-partition.ts'
+import type { Handler } from '../request/handler.ts'
+import { type Done, denied, type Refused, unknownTopic } from './outcomes.ts'
 
 export const timeoutMs = 30_000
 export const done = { error: 'NONE' } as const
@@ -24,18 +25,22 @@ export interface SeenTopic {
   readonly id?: string | undefined
 }
 
-export interface AdminRequest<A extends Api> {
+export interface KafkaRequest<A extends Api> {
   readonly api: A
   readonly handler: Handler
   readonly body: Body<A['request']>
 }
 
-interface Coded {
-  readonly errorCode: number
+type ForwardedRequest<A extends Api> = Omit<KafkaRequest<A>, 'handler'>
+type CoordinatorDeps = Pick<BrokerParts, 'groups' | 'storage'>
+
+export interface Coded {
+  /** A handler may leave out NONE. */
+  readonly errorCode?: number | undefined
   readonly errorMessage?: string | null | undefined
 }
 
-export async function handleHere<A extends Api>(context: RequestContext, { api, handler, body }: AdminRequest<A>) {
+export async function handleHere<A extends Api>(context: RequestContext, { api, handler, body }: KafkaRequest<A>) {
   return (await handler.handle(body, { ...context, version: api.request.versions[1] })) as Draft<A['response']>
 }
 
@@ -43,49 +48,74 @@ export async function handleHere<A extends Api>(context: RequestContext, { api, 
 export function askCoordinator<A extends Api>(
   context: RequestContext,
   groupId: string,
-  request: AdminRequest<A>,
+  request: KafkaRequest<A>,
+  outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
+): Promise<Draft<A['response']> | null> {
+  const { parts } = context
+  const { forwarder } = parts
+  if (forwarder === null) return handleHere(context, request)
+  return forwardToCoordinator(forwarder, parts, groupId, request, outcomesIn)
+}
+
+/** As `askCoordinator`, for requests that only the nodes of a cluster send. */
+export function forwardToCoordinator<A extends Api>(
+  forwarder: Forwarder,
+  deps: CoordinatorDeps,
+  groupId: string,
+  request: ForwardedRequest<A>,
   outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
 ) {
-  const { groups, storage } = context.parts
-  const coordinator = () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId)
-  return ask(context, request, coordinator, response =>
-    outcomesIn(response).some(one => coordinatorMoved.has(errorOf(one))),
-  )
+  const hasMoved = (response: Draft<A['response']>) =>
+    outcomesIn(response).some(one => coordinatorMoved.has(errorOf(one)))
+  return forward(forwarder, request, () => coordinatorOf(deps, groupId), hasMoved)
 }
 
 /** One request to each leader. The result has the partitions of the leaders that responded. */
 export async function askLeaders<A extends Api, Result extends Coded & { readonly partitionIndex: number }>(
   context: RequestContext,
   partitions: readonly PartitionStore[],
-  requestFor: (indexes: readonly number[]) => AdminRequest<A>,
+  requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
+  const { forwarder, storage } = context.parts
   const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
-    const leader = () => context.parts.storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
-    const response = await ask(context, requestFor(led.map(one => one.index)), leader, hasMoved)
+    const request = requestFor(led.map(one => one.index))
+    const leader = () => leaderOf(storage, topicId, index)
+    const response = await (forwarder === null
+      ? handleHere(context, request)
+      : forward(forwarder, request, leader, hasMoved))
     return response === null ? [] : resultsIn(response)
   })
   return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
 }
 
-async function ask<A extends Api>(
-  context: RequestContext,
-  request: AdminRequest<A>,
+/** Also if the leader or coordinator is this node: the forwarder repeats the request when it moves. */
+async function forward<A extends Api>(
+  forwarder: Forwarder,
+  { api, body }: ForwardedRequest<A>,
   leader: () => NodeId,
   hasMoved: (response: Draft<A['response']>) => boolean,
-): Promise<Draft<A['response']> | null> {
-  const { forwarder } = context.parts
-  if (forwarder === null) return handleHere(context, request)
+): Promise<(Body<A['response']> & Draft<A['response']>) | null> {
   const response = await forwarder.ask({
-    api: request.api,
-    body: () => request.body as Draft<A['request']>,
+    api,
+    body: () => body as Draft<A['request']>,
     leader,
     hasMoved: response => hasMoved(response as Draft<A['response']>),
     waitMs: timeoutMs,
   })
-  return response as Draft<A['response']> | null
+  return response as (Body<A['response']> & Draft<A['response']>) | null
+}
+
+/** -1 if the partition has no leader, or was deleted. */
+export function leaderOf(storage: Storage, topicId: TopicId, index: number): NodeId {
+  return storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
+}
+
+/** Where there is no topic of offsets yet, this node has it made. */
+export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: string): NodeId {
+  return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
 }
 
 /** A change is judged by current metadata: another node may just have acknowledged one that contradicts it. */
@@ -98,7 +128,7 @@ export function topicFor(context: RequestContext, rule: AccessRule, seen: SeenTo
   const { name, id } = seen
   const topic = findTopic(context, rule, false, name, noTopicId)
   if (topic === rule.refusal) return denied(rule, name)
-  if (typeof topic === 'string') return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }
+  if (typeof topic === 'string') return unknownTopic(name)
   if (id === undefined || id === topicIdText(topic.id)) return { error: 'NONE', topic }
   return outdated(`The topic ${name} was deleted and created again. Nothing was changed.`)
 }
@@ -107,14 +137,10 @@ export function refusalOf({ parts, principal }: RequestContext, rule: AccessRule
   return parts.access.check(principal, rule, name) ? null : denied(rule, name)
 }
 
-function denied({ refusal, operation, resource }: AccessRule, name: string): Refused {
-  return { error: refusal, message: `Not authorised for ${name}; that needs ${operation} on the ${resource}.` }
-}
-
 /** What the caller based its change on is no longer true. */
 export const outdated = (message: string): Refused => ({ error: 'INVALID_UPDATE_VERSION', message })
 
-export const errorOf = ({ errorCode }: Coded): KafkaErrorName => kafkaErrorName(errorCode)
+export const errorOf = ({ errorCode = kafkaErrors.NONE }: Coded): KafkaErrorName => kafkaErrorName(errorCode)
 
 const sentences: Partial<Readonly<Record<KafkaErrorName, string>>> = {
   TOPIC_DELETION_DISABLED: 'Topics cannot be deleted, because delete.topic.enable is false.',

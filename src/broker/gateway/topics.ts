@@ -1,0 +1,39 @@
+/** Creates and deletes a topic through Kafka's handlers, which check the caller's ACLs and mutation quota. */
+import { noTopicId, topicIdText } from '../../base/ids.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { createTopics } from '../handlers/create-topics.ts'
+import { deleteTopics } from '../handlers/delete-topics.ts'
+import type { RequestContext } from '../request/context.ts'
+import type { Done } from './outcomes.ts'
+import { type Coded, done, handleHere, outcomeOf, timeoutMs } from './requests.ts'
+
+export interface NewTopic {
+  /** The broker's default when left out, as with the configs. */
+  readonly partitions?: number
+  readonly configs?: Readonly<Record<string, string>>
+}
+
+export interface AskedTopic {
+  readonly name: string
+  /** The broker's defaults when left out. */
+  readonly partitions?: number | undefined
+  readonly replicationFactor?: number | undefined
+  readonly configs: readonly { readonly name: string; readonly value: string }[]
+}
+
+export async function createTopic(context: RequestContext, asked: AskedTopic): Promise<Done<{ readonly id: string }>> {
+  const { name, partitions: numPartitions = -1, replicationFactor = -1, configs } = asked
+  const topics = [{ name, numPartitions, replicationFactor, assignments: [], configs }]
+  const body = { topics, timeoutMs, validateOnly: false }
+  const [made] = (await handleHere(context, { api: apis.createTopics, handler: createTopics, body })).topics
+  const outcome = outcomeOf(made)
+  return outcome.error === 'NONE' ? { ...done, id: topicIdText(made?.topicId ?? noTopicId) } : outcome
+}
+
+/** A `Topic` is deleted by its id, so that a later topic of the same name is safe. Each caller words the errors for its own clients. */
+export async function deleteTopic(context: RequestContext, topic: Topic | string): Promise<Coded | undefined> {
+  const asked = typeof topic === 'string' ? { name: topic, topicId: noTopicId } : { name: null, topicId: topic.id }
+  const body = { topics: [asked], topicNames: [], timeoutMs }
+  return (await handleHere(context, { api: apis.deleteTopics, handler: deleteTopics, body })).responses[0]
+}
