@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
 const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
-const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker']
+const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'assembly']
 
 /** Each module and the other modules that it may import. */
 const modules: Readonly<Record<string, readonly string[]>> = {
@@ -30,6 +30,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   engine: [...cores, 'config'],
   coordinator: ['base', 'io', 'wire', 'queues', 'chain', 'cluster', 'objects', 'config', 'engine'],
   broker: [...cores, 'queues', 'config', 'engine', 'coordinator'],
+  assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
   platform: pure,
   server: [...pure, 'platform'],
   sim: pure,
@@ -139,6 +140,14 @@ describe('the code base', () => {
       return target !== null && isTest(target) ? `imports ${target}` : null
     })
     assertNone('Only tests import what is for tests:', findings)
+  })
+
+  it('builds a broker in one place', () => {
+    const builders = [...sources, ...tests].filter(({ code }) => /\bnew Broker\(/.test(code))
+    assert.deepEqual(
+      builders.map(({ path }) => path),
+      ['src/assembly/broker.ts'],
+    )
   })
 
   it('has no cycle of imports', () => {

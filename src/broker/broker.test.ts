@@ -10,7 +10,7 @@ import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from '..
 import { type KafkaErrorName, kafkaErrorName } from '../wire/kafka-errors.ts'
 import { type Draft, versionsOf } from '../wire/messages/schema.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
-import { handlers } from './broker.ts'
+import { handlers } from './handlers/index.ts'
 import { batchOf, errorIn, type TestBroker, testBroker, testConnection } from './testing/test-broker.ts'
 
 const connection = testConnection

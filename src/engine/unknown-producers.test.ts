@@ -2,12 +2,13 @@
  * Replicas and objects that lack producer state, as release c701309 could write them: their seal file or directory lists no producer and
  * no aborted transaction, although the batches have both. A read_committed consumer must get the same records as from complete ones.
  */
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { assembleBroker } from '../assembly/broker.ts'
 import { crc32c } from '../base/crc32c.ts'
 import type { Offset } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
-import { Broker } from '../broker/broker.ts'
 import { machineClock } from '../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../broker/testing/engine-cluster.ts'
 import { clientOf, noCompute } from '../broker/testing/test-broker.ts'
@@ -62,7 +63,7 @@ async function writeHistory(engine: Engine, padding = async () => {}): Promise<P
 async function check({ engine, partition }: ArchivedNode, producers: Producers): Promise<void> {
   const onFault = (error: unknown) => assert.fail(error as Error)
   const parts = { clock: machineClock, random: new Prng(1), compute: noCompute, configs: brokerConfigs({}) }
-  const broker = new Broker({ ...parts, storage: engine, onFault })
+  const broker = assembleBroker({ ...parts, storage: engine, onFault })
   try {
     await until(() => partition.lastStableOffset !== null)
     for (const { base } of partition.segments().slice(0, 3)) await producers.check(clientOf(broker), partition, base)

@@ -3,25 +3,23 @@
  * reverse. Who listens in front is `server.ts`' matter, or that of a program with the broker inside.
  */
 
-import { asError, isDiskFull, TidelogError } from '../base/errors.ts'
-import { Broker, type BrokerOptions, type RequestFacts } from '../broker/broker.ts'
+import type { BrokerOptions } from '../assembly/broker.ts'
+import { BrokerNode, engineSettings, type NodeOptions, openEngine } from '../assembly/node.ts'
+import { isDiskFull, TidelogError } from '../base/errors.ts'
+import type { Broker, RequestFacts } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
-import { RefusedDisk } from '../cluster/refused-disk.ts'
-import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
-import type { BrokerEvent } from '../engine/api/events.ts'
+import type { BrokerConfigs } from '../config/configs.ts'
 import { isFatal } from '../engine/api/faults.ts'
-import { Engine } from '../engine/engine.ts'
-import type { KnownNodes } from '../engine/joining/known-nodes.ts'
+import type { Engine } from '../engine/engine.ts'
 import { metadataAtStart } from '../engine/recovery/metadata-at-start.ts'
 import type { EngineIo } from '../engine/settings.ts'
-import type { ArchiveEvent } from '../engine/tiering/parts.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { version } from '../platform/version.ts'
 import { changedOptions } from './changed-options.ts'
-import type { ClusterPlace, PeerLinks } from './cluster.ts'
+import type { ClusterPlace } from './cluster.ts'
 import { EventLog } from './logging/event-log.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
 
@@ -43,47 +41,40 @@ export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   readonly role?: NodeRole | undefined
 }
 
-export class Backend implements AsyncDisposable {
-  readonly engine: Engine
-  readonly broker: Broker
-  readonly #faults: RateLimitedLog
-  readonly #log: Logger
-  readonly #peers: PeerLinks | null
-  readonly #known: KnownNodes | null
-  readonly #onFatal: (error: Error) => void
+interface OpenedNode {
+  readonly node: BrokerNode
+  readonly faults: RateLimitedLog
+}
 
-  private constructor(engine: Engine, broker: Broker, faults: RateLimitedLog, options: BackendOptions) {
-    this.engine = engine
-    this.broker = broker
-    this.#faults = faults
+export class Backend implements AsyncDisposable {
+  readonly #options: BackendOptions
+  readonly #log: Logger
+  #opened: OpenedNode
+
+  private constructor(opened: OpenedNode, options: BackendOptions) {
+    this.#opened = opened
+    this.#options = options
     this.#log = options.log.child({ component: 'cluster' })
-    this.#peers = options.cluster?.peers ?? null
-    this.#onFatal = options.onFatal
-    this.#known = options.cluster?.attach?.(engine, error => options.onFatal(asError(error))) ?? null
-    engine.health.addNotes(() => this.#peers?.complaints?.notes ?? [])
-    engine.onRenamed = () => this.#meet()
   }
 
   /** Recovers whatever the disk holds. */
   static async open(options: BackendOptions): Promise<Backend> {
-    const { io, log, onFatal, intercept } = options
-    const configs = (io.store ?? null) === null ? options.configs : withStore(options.configs)
-    const events = new EventLog(log, io.clock)
-    const onEvent = (event: BrokerEvent) => events.write(event)
-    const engine = await openEngine(options, onEvent)
-    const brokerLog = new RateLimitedLog(log.child({ component: 'broker' }), io.clock)
-    const broker = new Broker({
-      ...io,
-      storage: engine,
-      configs,
-      onFault: (error, request) => reportFault(brokerLog, error, request),
-      onEvent,
-      onReport: what => brokerLog.error('groups', {}, what),
-      onFatal: error => onFatal(asError(error)),
-      ...(intercept === undefined ? {} : { intercept }),
-      ...(options.cluster === undefined ? {} : { calls: options.cluster.peers }),
-    })
-    return new Backend(engine, broker, brokerLog, options)
+    return new Backend(await openNode(options), options)
+  }
+
+  /** `reopen` replaces the engine and the broker, so callers ask for them each time. */
+  get engine(): Engine {
+    return this.#opened.node.engine
+  }
+
+  get broker(): Broker {
+    return this.#opened.node.broker
+  }
+
+  /** Starts a standalone node again after `close`, possibly on another disk. */
+  async reopen(io: EngineIo): Promise<void> {
+    const { cluster: _cluster, role: _role, ...standalone } = this.#options
+    this.#opened = await openNode({ ...standalone, io })
   }
 
   /**
@@ -91,20 +82,8 @@ export class Backend implements AsyncDisposable {
    * what they know; rejects when they refuse it.
    */
   async begin(addresses: readonly NodeAddress[]): Promise<void> {
-    if (this.#peers === null) return
-    const refuseLostDisks = () => this.#peers?.refuseDisks?.(this.engine.node.refusedDisks)
-    refuseLostDisks()
-    this.engine.onApplied = () => {
-      refuseLostDisks()
-      this.#known?.follow(this.engine.node)
-    }
-    this.#meet()
-    this.engine.begin(addresses)
-    const whenRefused = this.#peers.whenRefused.catch(async error => {
-      throw error instanceof RefusedDisk ? await this.engine.noteRefusal(error) : error
-    })
-    await Promise.race([this.engine.whenRegistered, whenRefused])
-    whenRefused.catch(this.#onFatal)
+    if (this.#options.cluster === undefined) return
+    await this.#opened.node.register(addresses)
     // A node with a new disk may still be reading the metadata, and does not know the number of topics.
     const isCurrent = await this.engine.catchUp()
     this.#log.info(isCurrent ? { topics: this.engine.topics().length } : {}, 'registered with the cluster')
@@ -121,30 +100,17 @@ export class Backend implements AsyncDisposable {
 
   /** Writers, coordinators and Raft's lead go to other nodes, while clients are still answered here. */
   async handOver(): Promise<void> {
-    if (this.#peers === null) return
-    await this.broker.handOver()
-    await this.engine.handOver()
-  }
-
-  #meet(): void {
-    const { node, identity } = this.engine
-    this.#peers?.open({ ...identity, incarnation: node.peer.incarnation }, node, (_from, frame) =>
-      this.broker.handlePeer(frame),
-    )
+    if (this.#options.cluster !== undefined) await this.#opened.node.handOver()
   }
 
   /** Into the log: what a request failed with that is not its client's doing. */
   reportFault(error: unknown, request: RequestFacts): void {
-    reportFault(this.#faults, error, request)
+    reportFault(this.#opened.faults, error, request)
   }
 
   /** Answers what waits, then makes durable what is in flight. */
   close(): Promise<void> {
-    return whileAlive(async () => {
-      await this.broker.close()
-      await this.engine.close()
-      await this.#known?.settled()
-    })
+    return whileAlive(() => this.#opened.node.close())
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -158,50 +124,54 @@ function withStore(configs: BrokerConfigs): BrokerConfigs {
   return { ...configs, hasStore: true, facts }
 }
 
-async function openEngine(options: BackendOptions, onEvent: (event: BrokerEvent) => void): Promise<Engine> {
-  const { io, place, configs, sizes, log: parent, onFatal, onDiskFull } = options
+async function openNode(options: BackendOptions): Promise<OpenedNode> {
+  const { io, log: parent, onFatal, onDiskFull, intercept, cluster } = options
+  const configs = (io.store ?? null) === null ? options.configs : withStore(options.configs)
+  const events = new EventLog(parent, io.clock)
   const log = parent.child({ component: 'storage' })
-  const { retentionCheckIntervalMs, producerIdExpirationMs, leadersGoBack, compaction, archive } = configs.settings
-  const { requestBudgetBytesMax: requestBytesMax } = configs.settings
-  const settings = {
-    log: sizes,
-    retentionCheckMs: retentionCheckIntervalMs,
-    scrub: configs.settings.scrub,
-    producerIdExpirationMs,
-    requestBytesMax,
-    leadersGoBack,
-    absenceMs: configs.settings.absenceMs,
-    compaction,
-    archive,
-    topicSettings: (overrides: ReadonlyMap<string, string>) => topicSettings(configs, overrides),
-  }
-  const startedMs = io.clock.monotonicMs()
-  try {
-    const hooks = {
-      report: (event: LogEvent) => {
+  const faults = new RateLimitedLog(parent.child({ component: 'broker' }), io.clock)
+  const forNode: NodeOptions = {
+    io,
+    configs,
+    settings: engineSettings(options.configs, options.sizes),
+    hooks: {
+      report: event => {
         report(log, event)
         if (event.event === 'disk full') onDiskFull?.(event.why)
         else if (event.event === 'disk has room') onDiskFull?.(null)
       },
-      onEvent,
-      onArchive: ({ event, what }: ArchiveEvent) => (event === 'archive' ? log.info(what) : log.error(what)),
-      onRecovery: (message: string) => parent.warn({ component: 'cluster' }, message),
+      onEvent: event => events.write(event),
+      onArchive: ({ event, what }) => (event === 'archive' ? log.info(what) : log.error(what)),
+      onRecovery: message => parent.warn({ component: 'cluster' }, message),
       onUsersGone: () => options.onUsersGone?.(),
-      fail: onFatal,
-    }
-    const { cluster } = options
-    const engine = await whileAlive(() =>
-      cluster === undefined
-        ? Engine.open(io, settings, hooks)
-        : Engine.join(io, settings, hooks, {
-            identity: cluster.identity,
-            network: cluster.peers,
-            nodeIds: () => cluster.peers.addresses.map(({ nodeId }) => nodeId),
-            rack: configs.settings.rack ?? '',
-            role: options.role,
-            settings: cluster.settings ?? nodeSettings,
-          }),
-    )
+    },
+    onFatal,
+    broker: {
+      onFault: (error, request) => reportFault(faults, error, request),
+      onReport: what => faults.error('groups', {}, what),
+      ...(intercept === undefined ? {} : { intercept }),
+    },
+    cluster: cluster && {
+      identity: cluster.identity,
+      peers: cluster.peers,
+      attach: cluster.attach,
+      nodeIds: () => cluster.peers.addresses.map(({ nodeId }) => nodeId),
+      rack: configs.settings.rack ?? '',
+      role: options.role,
+      settings: cluster.settings ?? nodeSettings,
+    },
+  }
+  const node = new BrokerNode(await recover(forNode, options, log), forNode)
+  node.engine.health.addNotes(() => cluster?.peers.complaints?.notes ?? [])
+  return { node, faults }
+}
+
+/** Opens the engine, logs what it found, and names the data directory in errors. */
+async function recover(forNode: NodeOptions, options: BackendOptions, log: Logger): Promise<Engine> {
+  const { io, place, log: parent, cluster } = options
+  const startedMs = io.clock.monotonicMs()
+  try {
+    const engine = await whileAlive(() => openEngine(forNode))
     const tookMs = Math.round(io.clock.monotonicMs() - startedMs)
     // A member knows its topics only when it has heard from the others (`begin`).
     log.info({ place, ...(cluster === undefined && { topics: engine.topics().length }), tookMs }, 'storage is open')

@@ -1,5 +1,6 @@
 /** The phases of a start that enter the cluster, recover the engine on its disk, and check the object store against it. */
 import { resolve } from 'node:path'
+import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -55,9 +56,63 @@ export interface EngineParts extends Pick<BackendOptions, 'intercept'> {
   readonly onUsersGone: () => void
 }
 
-/** The engine and the broker behind the listeners. `swap` replaces both, so users ask for `backend` each time. */
-export class OpenEngine {
-  readonly compute = new NodeCompute(nodeClock)
+export interface OpenedBackend {
+  readonly backend: Backend
+  readonly compute: NodeCompute
+  readonly storeCheck: StoreCheck
+  /** See `Server.swap`. */
+  readonly swap: (change: () => Promise<Disk>) => Promise<void>
+}
+
+/** Opens the engine and the broker behind the listeners. */
+export async function openBackend(startup: Startup, parts: EngineParts): Promise<OpenedBackend> {
+  const { settings, host, log, health, onFatal, opened } = startup
+  const { store, cluster, listenerFacts, onUsersGone, intercept } = parts
+  const compute = new NodeCompute(nodeClock)
+  opened.defer(() => compute.close())
+  const storeCheck = new StoreCheck(startup, parts)
+  const { storeUrl, passed: storeTried } = storeCheck
+  let { disk } = parts
+  const ioNow = async () => {
+    const volume = await volumeOf(settings.journalStore, host.clock)
+    return { disk, clock: host.clock, random: nodeRandom, compute, store, storeUrl, volume, storeTried }
+  }
+  const facts = () =>
+    new Map([
+      ...listenerFacts(),
+      ['log.dirs', host.disk === null ? resolve(settings.dataDir) : 'memory'],
+      ['tidelog.store.url', storeUrl],
+    ])
+  const backend = await Backend.open({
+    io: await ioNow(),
+    place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
+    configs: { ...settings.broker, facts, isStateless: settings.isStateless === true },
+    sizes: host.sizes,
+    log,
+    onFatal,
+    onDiskFull: why => health.diskFull(why),
+    onUsersGone,
+    ...(intercept === undefined ? {} : { intercept }),
+    ...(cluster === null ? {} : { cluster, role: settings.role }),
+  })
+  if (cluster === null) backend.recordActivity()
+  opened.defer(() => backend.close())
+  const swap = async (change: () => Promise<Disk>) => {
+    await backend.close()
+    try {
+      disk = await change()
+    } finally {
+      await backend.reopen(await ioNow())
+      backend.recordActivity()
+    }
+  }
+  return { backend, compute, storeCheck, swap }
+}
+
+/** Checks during a start that the object store works, and that it is the one which the metadata names. */
+export class StoreCheck {
+  /** Empty without an object store. */
+  readonly storeUrl: string
   readonly #startup: Startup
   readonly #parts: EngineParts
   /** Tiered storage starts when this resolves. */
@@ -65,66 +120,42 @@ export class OpenEngine {
   /** A member first has to learn from its cluster which store that uses. A new node becomes a member only with a usable store. */
   readonly #checksStoreEarly: boolean
   #storeCheck: StartCheck | null = null
-  #disk: Disk
-  #backend!: Backend
 
-  private constructor(startup: Startup, parts: EngineParts) {
+  constructor(startup: Startup, parts: EngineParts) {
+    const { store } = startup.settings
+    this.storeUrl = store === null ? '' : storeText(store)
     this.#startup = startup
     this.#parts = parts
-    this.#disk = parts.disk
     this.#checksStoreEarly = parts.cluster === null || parts.cluster.identity.attempted === 0
-  }
-
-  static async open(startup: Startup, parts: EngineParts): Promise<OpenEngine> {
-    const engine = new OpenEngine(startup, parts)
-    startup.opened.defer(() => engine.compute.close())
     // The check runs while the disk is recovered.
-    if (engine.#checksStoreEarly) engine.#beginStoreCheck()
-    engine.#backend = await engine.#openBackend(parts.cluster)
-    startup.opened.defer(() => engine.#backend.close())
-    return engine
+    if (this.#checksStoreEarly) this.#beginStoreCheck()
   }
 
-  get backend(): Backend {
-    return this.#backend
+  get passed(): Promise<void> {
+    return this.#storeChecked.promise
   }
 
   /** Throws when the store cannot be used, or when there is none and the metadata needs one. */
-  async checkStore(when: 'recovered' | 'registered'): Promise<void> {
+  async settle(engine: Engine, when: 'recovered' | 'registered'): Promise<void> {
     const { settings, log, signal } = this.#startup
     if (when === 'registered' && !this.#checksStoreEarly) this.#beginStoreCheck()
     const check = this.#storeCheck
     this.#storeCheck = null
     if (check !== null) {
       const isJoining = this.#checksStoreEarly && this.#parts.cluster?.identity.isGuest === true
-      const known = { url: this.#storeUrl, knownUrl: this.#backend.engine.node.metadata.storeUrl, isJoining }
+      const known = { url: this.storeUrl, knownUrl: engine.node.metadata.storeUrl, isJoining }
       await check.settle(known, signal, what => log.warn({ component: 'store' }, what))
-      if (known.knownUrl === '') await this.#warnOfStatelessCluster()
+      if (known.knownUrl === '') await this.#warnOfStatelessCluster(engine)
       this.#storeChecked.resolve()
     }
-    if (settings.store === null) refuseWithoutStore(this.#backend.engine.node.metadata)
-  }
-
-  /** See `Server.swap`. */
-  async swap(change: () => Promise<Disk>): Promise<void> {
-    await this.#backend.close()
-    try {
-      this.#disk = await change()
-    } finally {
-      this.#backend = await this.#openBackend(null)
-    }
-  }
-
-  get #storeUrl(): string {
-    const { store } = this.#startup.settings
-    return store === null ? '' : storeText(store)
+    if (settings.store === null) refuseWithoutStore(engine.node.metadata)
   }
 
   /** Only a node that founds an ordinary cluster can have forgotten the flag: any other finds its mode in its directory or at its peers. */
-  async #warnOfStatelessCluster(): Promise<void> {
+  async #warnOfStatelessCluster(engine: Engine): Promise<void> {
     const { settings, log } = this.#startup
     const { store } = this.#parts
-    const isFounding = settings.cluster?.join === undefined && this.#backend.engine.node.metadata.topics.size === 0
+    const isFounding = settings.cluster?.join === undefined && engine.node.metadata.topics.size === 0
     if (store === null || settings.isStateless === true || !isFounding) return
     const warning = await forgottenStatelessWarning(store)
     if (warning !== null) log.warn({ component: 'store' }, warning)
@@ -133,40 +164,5 @@ export class OpenEngine {
   #beginStoreCheck(): void {
     const { store } = this.#parts
     if (store !== null) this.#storeCheck = new StartCheck(store, nodeClock)
-  }
-
-  async #openBackend(cluster: ClusterPlace | null): Promise<Backend> {
-    const { settings, host, log, health, onFatal } = this.#startup
-    const { store, listenerFacts, onUsersGone, intercept } = this.#parts
-    const storeUrl = this.#storeUrl
-    const facts = () =>
-      new Map([
-        ...listenerFacts(),
-        ['log.dirs', host.disk === null ? resolve(settings.dataDir) : 'memory'],
-        ['tidelog.store.url', storeUrl],
-      ])
-    const backend = await Backend.open({
-      io: {
-        disk: this.#disk,
-        clock: host.clock,
-        random: nodeRandom,
-        compute: this.compute,
-        store,
-        storeUrl,
-        volume: await volumeOf(settings.journalStore, host.clock),
-        storeTried: this.#storeChecked.promise,
-      },
-      place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
-      configs: { ...settings.broker, facts, isStateless: settings.isStateless === true },
-      sizes: host.sizes,
-      log,
-      onFatal,
-      onDiskFull: why => health.diskFull(why),
-      onUsersGone,
-      ...(intercept === undefined ? {} : { intercept }),
-      ...(cluster === null ? {} : { cluster, role: settings.role }),
-    })
-    if (cluster === null) backend.recordActivity()
-    return backend
   }
 }

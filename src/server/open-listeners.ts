@@ -56,8 +56,8 @@ export interface Listeners extends HttpPorts {
 
 export interface ListenerParts extends HttpPorts {
   readonly tls: NodeTls
-  /** Asked for with each request: `Server.swap` replaces it. */
-  readonly backend: () => Backend
+  /** Its engine and broker are asked for with each request, because `Server.swap` replaces them. */
+  readonly backend: Backend
   readonly authenticator: Authenticator
   readonly sendsFiles: () => boolean
   /** Asked when the listeners close: false where waiting for requests in flight would only delay their clients' retries. */
@@ -102,7 +102,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
 export async function openListeners(startup: Startup, parts: ListenerParts): Promise<Listeners> {
   const { settings, host, log, loginLog, onFatal, opened } = startup
   const { http, metrics, tls, backend, authenticator, sendsFiles } = parts
-  const broker = () => backend().broker
+  const broker = () => backend.broker
   const graceMs = () => (parts.canFinishRequests() ? graceMsMax : 0)
   // A node of a cluster first has to learn the current metadata, or it would tell clients that their topics are gone.
   const opensLater = settings.cluster !== null
@@ -160,7 +160,7 @@ function openText(startup: Startup, parts: ListenerParts, port: number, opensLat
   return TextServer.open({
     host: settings.host,
     port,
-    behind: parts.backend,
+    behind: () => parts.backend,
     pass: host.pass,
     opensLater,
     authenticator: parts.authenticator,
@@ -220,8 +220,8 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
   const { http, metrics, backend, authenticator } = parts
   const loopDelay = new LoopDelay(nodeClock)
   const subject = {
-    broker: () => backend().broker,
-    engine: () => backend().engine,
+    broker: () => backend.broker,
+    engine: () => backend.engine,
     clock: nodeClock,
     version: version(),
     startedAtMs,
@@ -235,7 +235,7 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
   const callers = new Callers({
     authenticator,
     tls: settings.tls,
-    users: () => backend().engine.security.state.users,
+    users: () => backend.engine.security.state.users,
     sessions: new Sessions({ clock: nodeClock, random: nodeRandom, reauthMs: settings.broker.settings.sessionMsMax }),
   })
   const waits = new Waits()
@@ -249,13 +249,13 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     limits: kafka.sharedLimits,
     onAdmitted: socket => http?.admit(socket),
     clock: nodeClock,
-    onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend(), error, path)),
+    onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend, error, path)),
   })
   opened.defer(() => writes.close(graceMsMax))
   const build = async ({ pace }: HttpServer, load: () => Promise<{ readonly reads: ReadRoutes }>) => {
     await loadInSteps('fastify', import.meta.filename)
     const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), load()])
-    const onFault = (error: unknown, path: string) => reportFault(backend(), error, path)
+    const onFault = (error: unknown, path: string) => reportFault(backend, error, path)
     return buildApp({ subject, reads, waits, callers, pace, onFault })
   }
   http?.serve(() => build(http, routes.load), callers, writes)

@@ -12,14 +12,14 @@ import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
-import type { BackendOptions } from './backend.ts'
+import type { Backend, BackendOptions } from './backend.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
 import { Health } from './http/health.ts'
 import type { KafkaDoors } from './kafka/listeners.ts'
 import { LoginLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
-import { OpenEngine, openCluster } from './open-engine.ts'
+import { type OpenedBackend, openBackend, openCluster } from './open-engine.ts'
 import { type Doors, type Listeners, openHttp, openListeners } from './open-listeners.ts'
 import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
 import { openTls, peerTransport } from './open-tls.ts'
@@ -44,9 +44,8 @@ export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
   readonly reopening?: Reopening | undefined
 }
 
-interface ServerParts {
+interface ServerParts extends OpenedBackend {
   readonly health: Health
-  readonly engine: OpenEngine
   readonly authenticator: Authenticator
   readonly listeners: Listeners
   readonly stateless: StatelessNode | undefined
@@ -97,7 +96,7 @@ export class Server implements AsyncDisposable {
     let kafka: KafkaDoors | null = null
     let listeners: Listeners | null = null
     const httpAddress = http === null ? '' : addressText({ host: settings.host, port: http.port })
-    const engine = await OpenEngine.open(startup, {
+    const behind = await openBackend(startup, {
       disk,
       store,
       cluster,
@@ -109,22 +108,23 @@ export class Server implements AsyncDisposable {
       },
       ...(intercept === undefined ? {} : { intercept }),
     })
-    stateless?.watch(engine.backend.engine, cluster?.neighbors ?? null)
+    const { backend, storeCheck } = behind
+    stateless?.watch(backend.engine, cluster?.neighbors ?? null)
     opened.defer(() => stateless?.unwatch())
-    const authenticator = openUsers(() => engine.backend.engine.security, startup)
+    const authenticator = openUsers(() => backend.engine.security, startup)
     // A start that is refused for this reason leaves the store untouched.
     if (cluster === null && !namesUsers(settings)) mustKnowClients(settings, authenticator)
     // Both wait for timers, and no listener may be open yet.
     await whileAlive(async () => {
-      await engine.checkStore('recovered')
-      if (cluster === null) await settleUsers(startup, engine, authenticator)
+      await storeCheck.settle(backend.engine, 'recovered')
+      if (cluster === null) await settleUsers(startup, backend, authenticator)
     })
 
     listeners = await openListeners(startup, {
       http,
       metrics,
       tls,
-      backend: () => engine.backend,
+      backend,
       authenticator,
       sendsFiles: () => addOns?.lent?.isOn === true,
       canFinishRequests: () => stateless?.isDiscarded !== true,
@@ -132,13 +132,13 @@ export class Server implements AsyncDisposable {
         kafka = bound
       },
     })
-    const parts = { health, engine, authenticator, listeners, stateless }
+    const parts = { ...behind, health, authenticator, listeners, stateless }
     if (settings.cluster !== null) await register(startup, settings.cluster, parts)
 
-    watchCluster(health, engine.backend.engine, nodeClock)
-    health.watchStore(() => engine.backend.engine.archive)
+    watchCluster(health, backend.engine, nodeClock)
+    health.watchStore(() => backend.engine.archive)
     health.watchQueues(() => {
-      const { engine: storage, broker } = engine.backend
+      const { engine: storage, broker } = backend
       return troubleNotes(new Map([[storage.nodeId, broker.queues.loaded.trouble()]]), () => false)
     })
     health.ready()
@@ -151,7 +151,7 @@ export class Server implements AsyncDisposable {
   }
 
   get broker(): Broker {
-    return this.#parts.engine.backend.broker
+    return this.#parts.backend.broker
   }
 
   /** By whom clients are known at every door. */
@@ -160,7 +160,7 @@ export class Server implements AsyncDisposable {
   }
 
   get engine(): Engine {
-    return this.#parts.engine.backend.engine
+    return this.#parts.backend.engine
   }
 
   /**
@@ -168,7 +168,7 @@ export class Server implements AsyncDisposable {
    * again. Whoever calls this keeps requests away meanwhile.
    */
   swap(change: () => Promise<Disk>): Promise<void> {
-    return this.#parts.engine.swap(change)
+    return this.#parts.swap(change)
   }
 
   /** Of a standalone stateless node: empties its disk, and starts from the store behind the same listeners. See `swap`. */
@@ -192,8 +192,8 @@ export class Server implements AsyncDisposable {
    * clock, disk and peers away from what is behind the doors.
    */
   async abandon(): Promise<void> {
-    const { listeners, engine } = this.#parts
-    this.#closing ??= Promise.all([listeners.abandon(), engine.compute.close()]).then(() => {})
+    const { listeners, compute } = this.#parts
+    this.#closing ??= Promise.all([listeners.abandon(), compute.close()]).then(() => {})
     return this.#closing
   }
 
@@ -218,8 +218,7 @@ export class Server implements AsyncDisposable {
 /** Registers this node with its cluster, then admits clients. While there is no controller, only recovery requests are served. */
 async function register(startup: Startup, cluster: ClusterSettings, parts: ServerParts): Promise<void> {
   const { settings, health, onFatal, signal, opened } = startup
-  const { engine, authenticator, listeners } = parts
-  const { backend } = engine
+  const { backend, storeCheck, authenticator, listeners } = parts
   const { recovery } = backend.engine
   health.waiting(unregistered)
   let admitted: Promise<void> | null = null
@@ -233,8 +232,8 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
   const { nodeId, identity } = backend.engine
   if (cluster.join !== undefined && identity.confirmed === 0)
     startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)
-  await engine.checkStore('registered')
-  await settleUsers(startup, engine, authenticator)
+  await storeCheck.settle(backend.engine, 'registered')
+  await settleUsers(startup, backend, authenticator)
   // The first steps of a stop, while clients are still served.
   opened.defer(async () => {
     await backend.handOver()
@@ -246,15 +245,11 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
 }
 
 /**
- * Creates the users that the settings name. It must follow `checkStore`: with diskless topics a change of users waits until the store has it,
+ * Creates the users that the settings name. It must follow `StoreCheck.settle`: with diskless topics a change of users waits until the store has it,
  * and nothing is copied to a new store before that check.
  */
-async function settleUsers(
-  { settings, log }: Startup,
-  engine: OpenEngine,
-  authenticator: Authenticator,
-): Promise<void> {
-  await makeUsers(engine.backend.engine.security, settings, log)
+async function settleUsers({ settings, log }: Startup, backend: Backend, authenticator: Authenticator): Promise<void> {
+  await makeUsers(backend.engine.security, settings, log)
   mustKnowClients(settings, authenticator)
 }
 

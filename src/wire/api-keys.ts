@@ -1,6 +1,6 @@
 /**
  * The APIs whose messages we can read and write, each with the version range of Apache Kafka 4.3.1. Told to clients by
- * ApiVersions, and answered, are those with a handler (`broker/broker.ts`). What is not implemented is absent, not stubbed.
+ * ApiVersions, and answered, are those with a handler (`broker/handlers/index.ts`). What is not implemented is absent, not stubbed.
  */
 
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from './messages/add-offsets-to-txn.ts'

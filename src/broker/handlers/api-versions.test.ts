@@ -4,9 +4,9 @@ import { ropeOf, sliceRope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse } from '../../wire/exchange.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import { handlers } from '../broker.ts'
 import { featuresOf } from '../request/features.ts'
 import { errorIn, testBroker, testConnection } from '../testing/test-broker.ts'
+import { handlers } from './index.ts'
 
 const api = apis.apiVersions
 const named = { clientSoftwareName: 'a-client', clientSoftwareVersion: '1.0' }

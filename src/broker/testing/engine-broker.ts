@@ -3,10 +3,11 @@
  * restarts, without a process. A fault of the engine or of a handler fails the test.
  */
 import assert from 'node:assert/strict'
+import { BrokerNode, type NodeOptions, openEngine } from '../../assembly/node.ts'
 import { Prng } from '../../base/prng.ts'
 import { sliceRope } from '../../base/rope.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
-import { Engine } from '../../engine/engine.ts'
+import type { Engine } from '../../engine/engine.ts'
 import { nodeLogSettings } from '../../engine/settings.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -15,7 +16,7 @@ import type { Api } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { Broker } from '../broker.ts'
+import type { Broker } from '../broker.ts'
 import { noCompute, testConnection } from './test-broker.ts'
 
 export const machineClock: Clock = {
@@ -64,6 +65,13 @@ export interface TestNodeOptions {
   readonly compute?: Compute
 }
 
+export const testLogSettings = nodeLogSettings({
+  journalBytes: 64 << 20,
+  cacheBytes: 16 << 20,
+  openFilesMax: 100,
+  acceptDataLoss: false,
+})
+
 let starts = 0
 
 /** A broker on what the disk holds. */
@@ -71,24 +79,22 @@ export async function startNode(disk: MemoryDisk, options: TestNodeOptions = {})
   const { set = {}, clock = machineClock, compute = noCompute } = options
   const configs = brokerConfigs(set)
   const random = new Prng(++starts)
-  const log = nodeLogSettings({
-    journalBytes: 64 << 20,
-    cacheBytes: 16 << 20,
-    openFilesMax: 100,
-    acceptDataLoss: false,
-  })
-  const engine = await Engine.open(
-    { disk, clock, random, compute },
-    {
-      log: { ...log, wipesMemory: true },
+  const fail = (error: unknown) => assert.fail(error as Error)
+  const forNode: NodeOptions = {
+    io: { disk, clock, random, compute },
+    configs,
+    settings: {
+      log: { ...testLogSettings, wipesMemory: true },
       retentionCheckMs: 60_000,
       producerIdExpirationMs: configs.settings.producerIdExpirationMs,
       topicSettings: overrides => topicSettings(configs, overrides),
     },
-    { report: () => {}, fail: error => assert.fail(error) },
-  )
-  const onFault = (error: unknown) => assert.fail(error as Error)
-  const broker = new Broker({ storage: engine, clock, random, compute, configs, onFault })
+    hooks: { report: () => {} },
+    onFatal: fail,
+    broker: { onFault: fail },
+  }
+  const node = new BrokerNode(await openEngine(forNode), forNode)
+  const { engine, broker } = node
   const connection = testConnection
   return {
     engine,
@@ -99,9 +105,6 @@ export async function startNode(disk: MemoryDisk, options: TestNodeOptions = {})
       assert.ok(answer)
       return decodeResponse(api, version, sliceRope(answer, frameLengthBytes, answer.length)).body
     },
-    async [Symbol.asyncDispose]() {
-      await broker.close()
-      await engine.close()
-    },
+    [Symbol.asyncDispose]: () => node.close(),
   }
 }

@@ -3,6 +3,7 @@
  * other goes through the bytes of the wire, and arrives in order.
  */
 import assert from 'node:assert/strict'
+import { BrokerNode, type NodeOptions, openEngine, type PeerConnections } from '../../assembly/node.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
@@ -13,8 +14,7 @@ import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../.
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import { Engine } from '../../engine/engine.ts'
-import { nodeLogSettings } from '../../engine/settings.ts'
+import type { Engine } from '../../engine/engine.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { decodePeerMessage, encodePeerMessage } from '../../node/peer-codec.ts'
@@ -24,8 +24,8 @@ import { MemoryDisk } from '../../sim/fakes/disk.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import { readPeerFrame } from '../../wire/peer.ts'
-import { Broker } from '../broker.ts'
-import { machineClock } from './engine-broker.ts'
+import type { Broker } from '../broker.ts'
+import { machineClock, testLogSettings } from './engine-broker.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 
 const version = peerVersions[1]
@@ -49,6 +49,7 @@ export interface EngineClusterOptions {
 }
 
 interface Member extends TestClient {
+  readonly node: BrokerNode
   readonly disk: MemoryDisk
   readonly engine: Engine
   readonly broker: Broker
@@ -66,6 +67,7 @@ export class EngineCluster implements AsyncDisposable {
   readonly #members = new Map<NodeId, Member>()
   readonly #stopped = new Map<NodeId, MemoryDisk>()
   readonly #options: EngineClusterOptions
+  readonly #begun = new WeakSet<Engine>()
   #starts = 0
 
   private constructor(options: EngineClusterOptions) {
@@ -81,12 +83,9 @@ export class EngineCluster implements AsyncDisposable {
       await cluster.#open(identity, count)
     }
     const engines = [...cluster.#members.values()].map(({ engine }) => engine)
-    for (const engine of engines) engine.begin(cluster.#addressesOf(engine))
-    for (const a of engines)
-      for (const b of engines)
-        if (a !== b) a.node.gainPeer(b.node.peer, options.oldNodes?.includes(b.nodeId) === true ? 0 : version)
+    const registered = [...cluster.#members.values()].map(member => cluster.#register(member))
     for (const id of options.oldNodes ?? []) cluster.node(id).engine.clusterClock?.close()
-    await Promise.all(engines.map(engine => engine.whenRegistered))
+    await Promise.all(registered)
     await cluster.until('all nodes are known everywhere', () => engines.every(one => one.nodes().length === count))
     // As a real start does. Until then the first node is the only voter, and the cluster does not survive its loss.
     await Promise.all(engines.map(engine => engine.whenAllVote()))
@@ -105,11 +104,9 @@ export class EngineCluster implements AsyncDisposable {
 
   /** A graceful stop. Resolves to the disk that the node will start with. */
   async stop(id: number): Promise<MemoryDisk> {
-    const { broker, engine, disk } = this.node(id)
-    await broker.handOver()
-    await engine.handOver()
-    await broker.close()
-    await engine.close()
+    const { node, engine, disk } = this.node(id)
+    await node.handOver()
+    await node.close()
     this.#members.delete(engine.nodeId)
     for (const other of this.#members.values()) other.engine.node.losePeer(engine.nodeId)
     const next = disk.kill()
@@ -134,18 +131,7 @@ export class EngineCluster implements AsyncDisposable {
     assert.ok(disk !== undefined, `node ${id} was stopped`)
     await this.#open((await loadIdentity(disk)) as NodeIdentity, this.#members.size + this.#stopped.size, disk)
     this.#stopped.delete(id as NodeId)
-    const { engine } = this.node(id)
-    const connect = () => {
-      for (const { engine: other } of this.#members.values()) {
-        if (other === engine) continue
-        other.node.gainPeer(engine.node.peer, version)
-        engine.node.gainPeer(other.node.peer, version)
-      }
-    }
-    engine.onRenamed = connect
-    engine.begin(this.#addressesOf(engine))
-    connect()
-    await engine.whenRegistered
+    await this.#register(this.node(id))
   }
 
   /** The nodes do their work in real time. */
@@ -176,12 +162,6 @@ export class EngineCluster implements AsyncDisposable {
     const configs = { ...brokerConfigs(set), hasStore: store !== null }
     // Another start must not draw the request ids of the one before.
     const random = new Prng(100 + ++this.#starts)
-    const log = nodeLogSettings({
-      journalBytes: 64 << 20,
-      cacheBytes: 16 << 20,
-      openFilesMax: 100,
-      acceptDataLoss: false,
-    })
     const io = {
       disk,
       clock: this.#options.clockOf?.(identity.nodeId) ?? machineClock,
@@ -192,29 +172,10 @@ export class EngineCluster implements AsyncDisposable {
     const fail = (error: unknown) => {
       throw error instanceof Error ? error : new InvariantViolation(String(error))
     }
-    const engine = await Engine.join(
-      io,
-      {
-        log,
-        retentionCheckMs,
-        archive: configs.settings.archive,
-        compaction: configs.settings.compaction,
-        absenceMs: configs.settings.absenceMs,
-        scrub: configs.settings.scrub,
-        producerIdExpirationMs: configs.settings.producerIdExpirationMs,
-        topicSettings: overrides => topicSettings(configs, overrides),
-      },
-      { report: () => {}, fail, onEvent: event => this.#options.onEvent?.(identity.nodeId, event) },
-      {
-        identity,
-        network: { send: (to, _channel, message) => this.#send(identity.nodeId as NodeId, to, message) },
-        nodeIds: () => Array.from({ length: count }, (_, i) => (i + 1) as NodeId),
-        rack: this.#options.racks?.[identity.nodeId - 1] ?? '',
-        role: this.#options.roles?.[identity.nodeId - 1] ?? 'both',
-        settings: nodeSettings,
-      },
-    )
-    const calls = {
+    const peers: PeerConnections = {
+      send: (to, _channel, message) => this.#send(identity.nodeId as NodeId, to, message),
+      open: (_self, node) => this.#connect(node.peer.nodeId),
+      whenRefused: new Promise<never>(() => {}),
       call: async (to: NodeId, frame: Rope, timeoutMs: number) => {
         const isCut = () => this.silent.has(to) || this.silent.has(identity.nodeId)
         const isLost = isCut() || this.refusesCalls || !this.#members.has(to)
@@ -224,8 +185,54 @@ export class EngineCluster implements AsyncDisposable {
         return (await this.node(to).broker.handlePeer(frame)) ?? ropeOf()
       },
     }
-    const broker = new Broker({ ...io, storage: engine, configs, calls, onFault: fail, onFatal: fail })
-    this.#members.set(engine.nodeId, { engine, broker, disk: io.disk, ...clientOf(broker) })
+    const options: NodeOptions = {
+      io,
+      configs,
+      settings: {
+        log: testLogSettings,
+        retentionCheckMs,
+        archive: configs.settings.archive,
+        compaction: configs.settings.compaction,
+        absenceMs: configs.settings.absenceMs,
+        scrub: configs.settings.scrub,
+        producerIdExpirationMs: configs.settings.producerIdExpirationMs,
+        topicSettings: overrides => topicSettings(configs, overrides),
+      },
+      hooks: { report: () => {}, onEvent: event => this.#options.onEvent?.(identity.nodeId, event) },
+      onFatal: fail,
+      broker: { onFault: fail },
+      cluster: {
+        identity,
+        peers,
+        nodeIds: () => Array.from({ length: count }, (_, i) => (i + 1) as NodeId),
+        rack: this.#options.racks?.[identity.nodeId - 1] ?? '',
+        role: this.#options.roles?.[identity.nodeId - 1] ?? 'both',
+        settings: nodeSettings,
+      },
+    }
+    const node = new BrokerNode(await openEngine(options), options)
+    const { engine, broker } = node
+    this.#members.set(engine.nodeId, { node, engine, broker, disk, ...clientOf(broker) })
+  }
+
+  /** Connects a node with all others that have started. */
+  #connect(id: NodeId): void {
+    const { engine } = this.node(id)
+    const versionOf = ({ nodeId }: Engine) => (this.#options.oldNodes?.includes(nodeId) === true ? 0 : version)
+    if (!this.#begun.has(engine)) return
+    for (const { engine: other } of this.#members.values()) {
+      if (other === engine || !this.#begun.has(other)) continue
+      other.node.gainPeer(engine.node.peer, versionOf(engine))
+      engine.node.gainPeer(other.node.peer, versionOf(other))
+    }
+  }
+
+  /** Resolves when the cluster has registered the node. */
+  #register({ node, engine }: Member): Promise<void> {
+    const registered = node.register(this.#addressesOf(engine))
+    this.#begun.add(engine)
+    this.#connect(engine.nodeId)
+    return registered
   }
 
   #send(from: NodeId, to: NodeId, message: PeerMessage): void {

@@ -1,5 +1,6 @@
 /** A broker over storage in memory, and a client that talks to it in whole frames, as over a connection. */
 
+import { assembleBroker } from '../../assembly/broker.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { ropeOf, sliceRope } from '../../base/rope.ts'
@@ -13,7 +14,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Access } from '../access/api-permissions.ts'
-import { Broker, type RequestFacts } from '../broker.ts'
+import type { Broker, RequestFacts } from '../broker.ts'
 import type { ConnectionContext } from '../request/context.ts'
 import { inlineCompute } from './inline-compute.ts'
 import { MemoryStorage } from './memory-storage.ts'
@@ -64,7 +65,7 @@ export function restarted({ storage, clock }: TestBroker): TestBroker {
 
 function brokerOn(storage: MemoryStorage, clock: ManualClock, configs: BrokerConfigs, access?: Access): TestBroker {
   const faults: TestBroker['faults'] = []
-  const broker = new Broker({
+  const broker = assembleBroker({
     storage,
     clock,
     random: new Prng(1),

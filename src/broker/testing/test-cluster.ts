@@ -1,4 +1,5 @@
 /** Several brokers over one storage in memory (`memory-cluster.ts`), each with a client, and the calls between them. */
+import { assembleBroker } from '../../assembly/broker.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
@@ -7,7 +8,7 @@ import { brokerConfigs } from '../../config/configs.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
-import { Broker } from '../broker.ts'
+import type { Broker } from '../broker.ts'
 import { MemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 
@@ -45,7 +46,7 @@ export class TestCluster {
   start(id: number): TestNode {
     const storage = this.cluster.node(id)
     storage.incarnation++
-    const broker = new Broker({
+    const broker = assembleBroker({
       storage,
       clock: this.clock,
       random: new Prng(++this.#starts),

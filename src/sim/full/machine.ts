@@ -3,19 +3,19 @@
  * a start to its end; what a later life has of it is what the disk kept.
  */
 
+import { BrokerNode, type NodeOptions, openEngine } from '../../assembly/node.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
-import { Broker } from '../../broker/broker.ts'
+import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { loadIdentity, type NodeIdentity, ofOlderState, saveIdentity } from '../../cluster/identity.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import { Engine } from '../../engine/engine.ts'
+import type { Engine } from '../../engine/engine.ts'
 import { KnownNodes, loadPeersFile } from '../../engine/joining/known-nodes.ts'
-import type { EngineHooks } from '../../engine/settings.ts'
 import { type Discard, type EntryParts, enterStateless, identityOf } from '../../engine/stateless/entry.ts'
 import { StatelessWatch } from '../../engine/stateless/watch.ts'
 import { topicsFolder } from '../../log/paths.ts'
@@ -110,6 +110,8 @@ export class Machine {
   readonly #parts: MachineParts
   #files = new FileSystem()
   #life: Life | null = null
+  /** Of the current `#life`, once its engine is open. */
+  #node: BrokerNode | null = null
   #lives = 0
 
   constructor(parts: MachineParts) {
@@ -221,15 +223,13 @@ export class Machine {
   /** SIGTERM: hands over, and ends when everything is stored. */
   async stop(): Promise<void> {
     const life = this.#life
-    if (life?.isServing !== true || life.broker === null || life.engine === null) return
+    const node = this.#node
+    if (life?.isServing !== true || node === null) return
     life.isServing = false
     this.#parts.scheduler.note('is told to stop', `node ${this.nodeId}`, 0, 0)
     try {
-      await life.broker.handOver()
-      await life.engine.handOver()
-      await life.broker.close()
-      await life.engine.close()
-      await life.known?.settled()
+      await node.handOver()
+      await node.close()
     } catch (error) {
       if (!life.isOver) this.#parts.onBroken('no clean stop', `node ${this.nodeId}: ${inFull(error)}`)
     }
@@ -259,7 +259,7 @@ export class Machine {
       if (isOfFile && !this.mayReportDamage) onBroken('false corruption', `node ${nodeId}: ${event.why}`)
       this.#parts.onEvent(event)
     }
-    const hooks: EngineHooks = {
+    const hooks: NodeOptions['hooks'] = {
       report: event => {
         note(event)
         if (event.event === 'damage' && !this.mayReportDamage) {
@@ -272,16 +272,21 @@ export class Machine {
         note({ message })
         this.warnings.push(message)
       },
-      fail,
     }
     const bounds = this.#parts.rewritesSoon
       ? { rewriteBytesMin: tuning.offsetsRewriteBytesMin, rewriteBatchBytes: tuning.offsetsRewriteBatchBytes }
       : {}
-    const forBroker = { ...io, configs, bounds, onEvent, onFault: fail, onFatal: fail }
     const sizes = { ...settingsOf(tuning, this.acceptsDataLoss), ...(scrub === null ? {} : { scrub }) }
+    const standalone = { io, configs, settings: sizes, hooks, onFatal: fail, broker: { bounds, onFault: fail } }
+    const assemble = (engine: Engine, options: NodeOptions) => {
+      const node = new BrokerNode(engine, options)
+      life.engine = engine
+      life.broker = node.broker
+      if (isAlive()) this.#node = node
+      return node
+    }
     if (this.isAlone) {
-      life.engine = await Engine.open(io, sizes, hooks)
-      life.broker = new Broker({ ...forBroker, storage: life.engine })
+      assemble(await openEngine(standalone), standalone)
       life.isServing = true
       return
     }
@@ -297,28 +302,19 @@ export class Machine {
     const known = new KnownNodes({ disk: life.disk, self, founders, atStart, onChange: () => {}, onFailure: fail })
     const nodeIds = () => known.all.map(node => node.nodeId).filter(other => other !== nodeId)
     const { rack, role } = this
-    const engine = await Engine.join(io, sizes, hooks, { identity, network: link, nodeIds, rack, role, settings })
-    const broker = new Broker({ ...forBroker, storage: engine, calls: link })
-    life.engine = engine
-    life.broker = broker
-    const meet = () =>
-      link.open({ ...identity, incarnation: engine.node.peer.incarnation }, engine.node, (_from, frame) =>
-        broker.handlePeer(frame),
-      )
+    const cluster = { identity, peers: link, nodeIds, rack, role, settings, attach: () => known }
+    const options = { ...standalone, cluster }
+    const engine = await openEngine(options)
+    const node = assemble(engine, options)
     life.known = known
-    engine.onApplied = () => known.follow(engine.node)
     if (this.#parts.isStateless && io.store !== undefined) {
       const onDiscard = (why: Discard, sentence: string) => {
         this.#end(`starts again (${sentence})`, ended => void ended.disk.kill())
         this.start(why)
       }
       new StatelessWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
-      engine.onChange(() => link.refuseDisks(engine.node.metadata.lostDisks))
     }
-    engine.onRenamed = meet
-    meet()
-    engine.begin([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
-    await engine.whenRegistered
+    await node.register([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
     life.isServing = true
   }
 
@@ -351,6 +347,7 @@ export class Machine {
     life.isOver = true
     life.isServing = false
     this.#life = null
+    this.#node = null
     this.#parts.links.cut(this.nodeId)
     stop(life)
     this.#parts.scheduler.note(how, `node ${this.nodeId}`, 0, 0)

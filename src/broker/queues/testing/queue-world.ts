@@ -1,5 +1,7 @@
 /** Brokers in memory with a topic `jobs` and a group `workers`, for tests of queues. Time passes only while a call is awaited. */
+
 import assert from 'node:assert/strict'
+import { assembleBroker, type BrokerOptions } from '../../../assembly/broker.ts'
 import type { NodeId, Offset } from '../../../base/ids.ts'
 import { Prng } from '../../../base/prng.ts'
 import { ropeOf } from '../../../base/rope.ts'
@@ -9,7 +11,7 @@ import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/gro
 import { ManualClock } from '../../../sim/fakes/clock.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import { Broker, type BrokerOptions } from '../../broker.ts'
+import type { Broker } from '../../broker.ts'
 import { inlineCompute } from '../../testing/inline-compute.ts'
 import { MemoryCluster } from '../../testing/memory-cluster.ts'
 import type { MemoryPartition } from '../../testing/memory-storage.ts'
@@ -168,7 +170,7 @@ export class QueueWorld implements AsyncDisposable {
       this.decompressions++
       return inlineCompute.decompress(...job)
     }
-    const broker = new Broker({
+    const broker = assembleBroker({
       storage,
       clock: this.clock,
       random: new Prng(++this.#starts),

@@ -1,0 +1,277 @@
+/** Builds a broker on an open engine: the coordinators, the queues, the relay, and the handlers that use them. */
+
+import type { NodeId } from '../base/ids.ts'
+import { invariant } from '../base/invariant.ts'
+import type { Rope } from '../base/rope.ts'
+import { AclAccess } from '../broker/access/acl-authorizer.ts'
+import { type Access, allowAll } from '../broker/access/api-permissions.ts'
+import { ClientQuotas } from '../broker/access/client-quotas.ts'
+import { Activity } from '../broker/activity/activity.ts'
+import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
+import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
+import { Door, type DoorParts } from '../broker/gateway/gateway.ts'
+import { factsHandler } from '../broker/gateway/leader-offsets.ts'
+import { LocalRouting } from '../broker/gateway/local-routing.ts'
+import { nearOffsetHandler } from '../broker/gateway/near-offsets.ts'
+import { Overview, viewGroupHandler } from '../broker/gateway/overview.ts'
+import { readHere } from '../broker/handlers/fetch.ts'
+import { handlers, served } from '../broker/handlers/index.ts'
+import { changeNodeHandler } from '../broker/internal/change-node.ts'
+import { stagingHandlers } from '../broker/internal/compaction.ts'
+import { giveUpHandler } from '../broker/internal/give-up.ts'
+import { listNodesHandler } from '../broker/internal/list-nodes.ts'
+import { nodeHealthHandler } from '../broker/internal/node-health.ts'
+import { queueStateHandlers } from '../broker/internal/queue-state.ts'
+import { queueToolHandlers } from '../broker/internal/queue-tools.ts'
+import { queueHandlers } from '../broker/internal/queues.ts'
+import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
+import { repairHandlers } from '../broker/internal/repair.ts'
+import { copyHandlers } from '../broker/internal/replica-reads.ts'
+import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
+import { sweepHandler } from '../broker/internal/sweep-store.ts'
+import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
+import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
+import { NodeQueues } from '../broker/queues/node-queues.ts'
+import { FetchSessions } from '../broker/records/fetch-sessions.ts'
+import { FetchWaits } from '../broker/records/fetch-waits.ts'
+import { ProduceOrders } from '../broker/records/produce-order.ts'
+import { RecordTimes } from '../broker/records/record-times.ts'
+import { TransactionalAppends } from '../broker/records/transactional-appends.ts'
+import { Relay } from '../broker/relay/relay.ts'
+import { TopicNews } from '../broker/request/catch-up.ts'
+import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
+import type { Handler } from '../broker/request/handler.ts'
+import type { Intercept } from '../broker/request/intercept.ts'
+import { ReadReferrals } from '../broker/request/nearest-replica.ts'
+import { TopicMaker } from '../broker/request/topic-creation.ts'
+import type { CursorDoor } from '../broker/text/partition-cursor.ts'
+import { TakeServer } from '../broker/text/take-server.ts'
+import type { BrokerConfigs } from '../config/configs.ts'
+import { liveConfigs } from '../config/dynamic-configs.ts'
+import { type CoordinatorBounds, GroupCoordinator } from '../coordinator/groups/coordinator.ts'
+import { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
+import { type TransactionBounds, TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
+import { AskingVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
+import { LeftOpen } from '../coordinator/transactions/dangling-transactions.ts'
+import { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
+import { MarkerWriter } from '../coordinator/transactions/marker-writer.ts'
+import type { BrokerEvent } from '../engine/api/events.ts'
+import { isFatal } from '../engine/api/faults.ts'
+import { Forwarder } from '../engine/api/forward.ts'
+import type { Storage } from '../engine/api/storage.ts'
+import { readOldClock } from '../engine/health/clock-skew.ts'
+import { CopiesElsewhere } from '../engine/partition/peer-replicas.ts'
+import { ProducerIds } from '../engine/producer-ids.ts'
+import type { Clock } from '../io/clock.ts'
+import type { Compute } from '../io/compute.ts'
+import type { Calls } from '../io/network.ts'
+import type { Random } from '../io/random.ts'
+
+export interface BrokerOptions {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly random: Random
+  /** For doors that hand out records one by one, and so have to decompress them. */
+  readonly compute: Compute
+  readonly configs: BrokerConfigs
+  /** In place of the rules in the metadata, for tests. */
+  readonly access?: Access
+  /** To the brokers of other nodes; null for a node that never has any. */
+  readonly calls?: Calls | null
+  /** In place of the limit on the memory of queues, for tests. */
+  readonly queueBytesMax?: number
+  /** In place of the coordinators' default limits, for the simulator. */
+  readonly bounds?: Partial<CoordinatorBounds & TransactionBounds>
+  /** Told of what a handler threw; the client gets UNKNOWN_SERVER_ERROR. For the log. */
+  readonly onFault?: (error: unknown, request: RequestFacts) => void
+  /** Told of what is odd in what was stored. For the log. */
+  readonly onReport?: (what: string) => void
+  /** Told of what becomes of topics, records and groups. For the log. */
+  readonly onEvent?: (event: BrokerEvent) => void
+  /** Looks at each request before its handler does, and may answer in its place. For tests of programs with the broker inside. */
+  readonly intercept?: Intercept
+  /** An invariant is broken, or the disk, while no request was there to fail by it: the process must stop. */
+  readonly onFatal?: (error: unknown) => void
+}
+
+/** The order of construction is fixed: parts draw random numbers and set timers, and the seeds of the simulator depend on both. */
+export function assembleBroker(given: BrokerOptions): Broker {
+  const live = liveConfigs(given.configs, () => given.storage.brokerConfigs.of(given.storage.nodeId))
+  const options = { ...given, configs: live, clock: given.storage.clusterClock ?? given.clock }
+  const { storage, clock, random, compute, configs } = options
+  const { onFault = () => {}, onFatal = () => {}, onEvent = () => {} } = options
+  const recordTimes = new RecordTimes()
+  const news = new TopicNews(storage)
+  const quotas = new ClientQuotas(storage.security, clock, configs.settings.quotas)
+  const acls = new AclAccess(storage.security, configs.settings.access)
+  const { access } = options
+  const accessFrom: BrokerDeps['accessFrom'] =
+    access === undefined ? (host, alias) => acls.from(addressOf(host), alias) : () => access
+  const producerIds = new ProducerIds(storage)
+  const groups = new GroupCoordinator(options)
+  const calls = options.calls == null ? null : callsTo(storage.nodeId, options.calls, () => broker, onFatal)
+  const forwarder = calls === null ? null : new Forwarder({ storage, clock, calls })
+  if (forwarder !== null && storage.clusterClock != null)
+    storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
+  const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
+  const markers = new MarkerWriter({ storage, groups })
+  const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
+  const ending = { storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal }
+  const leftOpen = new LeftOpen(ending)
+  const hanging = new HangingTransactions({ ...ending, timeoutMsMax: configs.settings.transactionTimeoutMsMax })
+  const verifier = new AskingVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
+  const fetchWaits = new FetchWaits(clock)
+  const local = new LocalRouting({ storage, clock, groups, fetchWaits })
+  const knowsNearOffsets = (nodeId: NodeId) => activity.peers().includes(nodeId)
+  const cluster =
+    calls === null
+      ? null
+      : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local, knowsNearOffsets })
+  const objects = storage.archive?.relayObjects ?? null
+  const serve = (frame: Rope, connection: ConnectionContext) =>
+    broker.handlePeer(frame, connection).catch(error => {
+      if (isFatal(error)) onFatal(error)
+      return null
+    })
+  const relay = forwarder === null ? null : new Relay({ storage, clock, random, forwarder, objects, readHere, serve })
+  const forClients = handlers.map(one => relay?.withRelay(one) ?? one)
+  const queues: NodeQueues = new NodeQueues({
+    storage,
+    clock,
+    random,
+    compute,
+    configs,
+    forwarder,
+    store: queueStore,
+    memoryBytesMax: options.queueBytesMax,
+    append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
+    createTopic: (name, configs) => broker.ownDoor(peerConnection.principal).createTopic(name, { configs }),
+    report: what => options.onReport?.(what),
+    onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
+    onFatal,
+  })
+  const parts: BrokerDeps['parts'] = {
+    relaying: relay,
+    served,
+    storage,
+    clock,
+    configs,
+    access: allowAll,
+    acls,
+    producerIds,
+    routing: cluster ?? local,
+    cluster,
+    fetchSessions: new FetchSessions(clock, random, configs.settings.fetchSessionsMax),
+    produceOrders: new ProduceOrders(clock),
+    fetchWaits,
+    readReferrals: new ReadReferrals(clock),
+    topicMaker: new TopicMaker(storage, configs),
+    groups,
+    queueStore,
+    forwarder,
+    transactions,
+    queues: queues.share,
+    shareSessions: queues.shareSessions,
+    nodeQueues: queues,
+    verifier,
+    transactionalAppends: new TransactionalAppends({
+      verifier,
+      markers,
+      clock,
+      storage,
+      onBegin: () => hanging.wake(),
+    }),
+    onEvent,
+    compute,
+    onFault: (error, what) => onFault(error, { api: what, version: 0, clientId: null }),
+    onFatal,
+  }
+  let takes: TakeServer | null = null
+  if (cluster !== null) {
+    const { forwarder } = cluster
+    storage.readElsewhere?.(new CopiesElsewhere({ forwarder, storage, clock }))
+    takes = new TakeServer({ storage, clock, groups, forwarder, door: cursorDoor(parts, local) })
+  }
+  const activity: Activity = new Activity({ ...parts, onFault: error => parts.onFault(error, 'activity') })
+  const forTools = [
+    giveUpHandler,
+    changeNodeHandler,
+    listNodesHandler,
+    replicateTopicHandler,
+    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.door(principal, clientHost, alias).queues),
+    sweepHandler(() => storage.sweeping?.() ?? null),
+    recoverHandler(storage.recovery, forwarder),
+  ]
+  const forPeers = [
+    ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
+    outcomesHandler(transactions),
+    fatesHandler(transactions),
+    ...queueHandlers(queues),
+    ...queueStateHandlers(queueStore),
+    ...(relay?.peerHandlers ?? []),
+    ...(takes?.handlers ?? []),
+    ...copyHandlers(storage),
+    ...stagingHandlers(storage),
+    ...repairHandlers(storage.integrity),
+    uploadOrderHandler(() => storage.archive?.uploader),
+    nodeHealthHandler(storage),
+    ...activity.peerHandlers,
+    factsHandler(storage, recordTimes),
+    nearOffsetHandler(storage),
+    viewGroupHandler(new Overview(parts, recordTimes, peerConnection.principal)),
+  ]
+  const broker: Broker = new Broker({
+    parts,
+    handlers: byKey(forClients),
+    toolHandlers: byKey(forTools),
+    peerHandlers: byKey(forPeers),
+    relay,
+    queues,
+    activity,
+    quotas,
+    accessFrom,
+    recordTimes,
+    news,
+    takes,
+    leftOpen,
+    hanging,
+    intercept: options.intercept ?? null,
+    onFault,
+  })
+  return broker
+}
+
+const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler.api.key, handler]))
+
+/** As rules have it: without the slash that Kafka writes before it. */
+const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
+
+/** Partitions wherever they are led, and the groups of this node alone. */
+function cursorDoor(parts: DoorParts, local: LocalRouting): CursorDoor {
+  const door = new Door(parts, peerConnection.principal)
+  const here = new Door({ ...parts, routing: local }, peerConnection.principal)
+  return {
+    topic: name => door.topic(name),
+    marksHere: (topic, partition) => door.marksHere(topic, partition),
+    marks: (topic, partition) => door.marks(topic, partition),
+    read: ask => door.read(ask),
+    committed: (groupId, topic) => here.committed(groupId, topic),
+    commit: (...place) => here.commit(...place),
+    joined: groupId => here.joined(groupId),
+  }
+}
+
+/** Calls to this node itself need no connection. */
+function callsTo(self: NodeId, others: Calls, broker: () => Broker, onFatal: (error: unknown) => void): Calls {
+  const callSelf = async (frame: Rope) => {
+    try {
+      const answer = await broker().handlePeer(frame)
+      invariant(answer !== null, 'calls are requests that are answered')
+      return answer
+    } catch (error) {
+      if (isFatal(error)) onFatal(error)
+      throw error
+    }
+  }
+  return { call: (to, frame, timeoutMs) => (to === self ? callSelf(frame) : others.call(to, frame, timeoutMs)) }
+}

@@ -1,0 +1,139 @@
+/**
+ * One node: the engine on a disk, the broker on the engine, and the connections of both to the other nodes. The server, the embedded
+ * log, the simulator and the tests all start a node this way. The caller supplies I/O, settings and callbacks, and does the logging.
+ *
+ * A start has three steps, so that the caller can log and check between them: `openEngine`, `new BrokerNode`, and in a cluster `register`.
+ */
+import { asError } from '../base/errors.ts'
+import type { DiskId } from '../base/ids.ts'
+import type { Broker } from '../broker/broker.ts'
+import type { NodeAddress } from '../cluster/metadata.ts'
+import { RefusedDisk } from '../cluster/refused-disk.ts'
+import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
+import { Engine } from '../engine/engine.ts'
+import type { KnownNodes } from '../engine/joining/known-nodes.ts'
+import type { ClusterPart, EngineHooks, EngineIo, EngineSettings } from '../engine/settings.ts'
+import type { Calls } from '../io/network.ts'
+import type { LogStoreSettings } from '../log/log-store.ts'
+import type { AnswerLinkCall } from '../node/links.ts'
+import type { Node } from '../node/node.ts'
+import { assembleBroker, type BrokerOptions } from './broker.ts'
+
+export interface NodeOptions {
+  readonly io: EngineIo
+  readonly configs: BrokerConfigs
+  readonly settings: EngineSettings
+  readonly hooks: Omit<EngineHooks, 'fail'>
+  /** The node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
+  readonly onFatal: (error: Error) => void
+  readonly broker?: Pick<BrokerOptions, 'access' | 'bounds' | 'intercept' | 'onFault' | 'onReport' | 'queueBytesMax'>
+  /** Left out for a standalone node. */
+  readonly cluster?: ClusterOptions | undefined
+}
+
+export interface ClusterOptions extends Omit<ClusterPart, 'network'> {
+  readonly peers: PeerConnections
+  /** Returns the addresses of the other nodes, which then follow the metadata. Left out where nodes have no addresses. */
+  readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => KnownNodes) | undefined
+}
+
+/** The connections to the other nodes: sockets in a server, links in memory elsewhere. The caller closes them. */
+export interface PeerConnections extends Calls, Pick<ClusterPart['network'], 'send'> {
+  /** Introduces this node to the others. It is called again when the node gets another incarnation. */
+  open(self: ClusterPart['identity'] & { readonly incarnation: number }, node: Node, answerCall: AnswerLinkCall): void
+  /** Rejects when another node refuses this one permanently. */
+  readonly whenRefused: Promise<never>
+  refuseDisks?(diskIds: ReadonlySet<DiskId>): void
+}
+
+/** The engine's share of the broker configs. */
+export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): EngineSettings {
+  const { settings } = configs
+  return {
+    log,
+    retentionCheckMs: settings.retentionCheckIntervalMs,
+    scrub: settings.scrub,
+    producerIdExpirationMs: settings.producerIdExpirationMs,
+    requestBytesMax: settings.requestBudgetBytesMax,
+    leadersGoBack: settings.leadersGoBack,
+    absenceMs: settings.absenceMs,
+    compaction: settings.compaction,
+    archive: settings.archive,
+    topicSettings: overrides => topicSettings(configs, overrides),
+  }
+}
+
+/** Recovers whatever the disk holds. */
+export function openEngine({ io, settings, hooks: given, onFatal, cluster }: NodeOptions): Promise<Engine> {
+  const hooks = { ...given, fail: onFatal }
+  if (cluster === undefined) return Engine.open(io, settings, hooks)
+  return Engine.join(io, settings, hooks, { ...cluster, network: cluster.peers })
+}
+
+export class BrokerNode implements AsyncDisposable {
+  readonly engine: Engine
+  readonly broker: Broker
+  readonly #peers: PeerConnections | null
+  readonly #known: KnownNodes | null
+  readonly #onFatal: (error: unknown) => void
+
+  /** `engine` is what `openEngine` returned for the same options. */
+  constructor(engine: Engine, options: NodeOptions) {
+    const { io, configs, hooks, cluster } = options
+    const { onEvent = () => {} } = hooks
+    const onFatal = (error: unknown) => options.onFatal(asError(error))
+    const calls = cluster?.peers ?? null
+    this.engine = engine
+    this.broker = assembleBroker({ ...io, ...options.broker, storage: engine, configs, calls, onEvent, onFatal })
+    this.#peers = calls
+    this.#onFatal = onFatal
+    this.#known = cluster?.attach?.(engine, onFatal) ?? null
+    engine.onRenamed = () => this.#meet()
+  }
+
+  /**
+   * Takes part in the cluster, where clients reach this node at these addresses. Resolves when the cluster has registered this
+   * incarnation, and rejects when it refuses the node.
+   */
+  async register(addresses: readonly NodeAddress[]): Promise<void> {
+    const [{ engine }, peers] = [this, this.#peers]
+    if (peers === null) return
+    const refuseLostDisks = () => peers.refuseDisks?.(engine.node.refusedDisks)
+    refuseLostDisks()
+    engine.onApplied = () => {
+      refuseLostDisks()
+      this.#known?.follow(engine.node)
+    }
+    this.#meet()
+    engine.begin(addresses)
+    const whenRefused = peers.whenRefused.catch(async error => {
+      throw error instanceof RefusedDisk ? await engine.noteRefusal(error) : error
+    })
+    await Promise.race([engine.whenRegistered, whenRefused])
+    whenRefused.catch(this.#onFatal)
+  }
+
+  /** Writers, coordinators and Raft's lead go to other nodes, while clients are still answered here. */
+  async handOver(): Promise<void> {
+    await this.broker.handOver()
+    await this.engine.handOver()
+  }
+
+  /** Answers what waits, then makes durable what is in flight. */
+  async close(): Promise<void> {
+    await this.broker.close()
+    await this.engine.close()
+    await this.#known?.settled()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #meet(): void {
+    const { node, identity } = this.engine
+    this.#peers?.open({ ...identity, incarnation: node.peer.incarnation }, node, (_from, frame) =>
+      this.broker.handlePeer(frame),
+    )
+  }
+}
