@@ -1,6 +1,7 @@
 /** Records as programs write and read them. */
 import { isDate } from 'node:util/types'
-import type { NewRecord, ReadRecords } from '../broker/gateway/gateway.ts'
+import type { ReadRecords } from '../broker/gateway/gateway.ts'
+import type { NewRecord } from '../broker/gateway/new-records.ts'
 import { shown, wrongUse } from './failure.ts'
 
 /** A text is taken as UTF-8. */

@@ -8,7 +8,7 @@
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
 import { sizeOf } from '../broker/gateway/add-records.ts'
-import type { NewRecord } from '../broker/gateway/gateway.ts'
+import type { NewRecord } from '../broker/gateway/new-records.ts'
 import type { Done } from '../broker/gateway/outcomes.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import { orThrow } from './failure.ts'

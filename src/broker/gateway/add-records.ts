@@ -5,8 +5,8 @@
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { delayHeader } from '../queues/queue-reader.ts'
-import type { Door, NewRecord } from './gateway.ts'
-import type { Refused } from './outcomes.ts'
+import type { NewRecord, Produced } from './new-records.ts'
+import type { Done, Refused } from './outcomes.ts'
 
 export interface AddedRecord extends NewRecord {
   /** By the key when left out. The records of a call that have no key go to one partition together. */
@@ -26,13 +26,19 @@ export interface AddedRecords {
   readonly refusal: Refused | null
 }
 
+/** The gateway's operations that `addRecords` needs. */
+interface Producing {
+  partitionFor(topic: Topic, key: Buffer | null): number
+  produce(topic: string, partition: number, records: readonly NewRecord[]): Promise<Done<Produced>>
+}
+
 /** Lengths, deltas, attributes and the count of headers, at their longest. */
 const recordOverheadBytes = 40
 const headerOverheadBytes = 10
 
 /** The first batch of each partition has its offsets when this returns. */
 export async function addRecords(
-  gateway: Pick<Door, 'partitionFor' | 'produce'>,
+  gateway: Producing,
   topic: Topic,
   given: readonly AddedRecord[],
   nowMs: number,

@@ -28,6 +28,7 @@ import { findTopic } from '../request/find-partition.ts'
 import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
 import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
+import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
 import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
 import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
@@ -45,22 +46,6 @@ export interface DoorParts extends BrokerParts {
   /** Told of what went wrong in a request; the caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
-}
-
-export interface NewRecord {
-  readonly key?: Buffer | null
-  readonly value: Buffer | null
-  readonly headers?: readonly (readonly [key: string, value: Buffer | null])[]
-  /** Now when left out. */
-  readonly timestampMs?: number
-}
-
-export interface Produced {
-  readonly partition: number
-  /** Of the first record; the others follow without a gap. */
-  readonly baseOffset: Offset
-  /** The time that the topic gave the records; -1 when it keeps theirs. */
-  readonly logAppendTimeMs: number
 }
 
 export interface ReadAsk {

@@ -8,19 +8,26 @@ import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { accessRules } from '../access/api-permissions.ts'
+import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import { configOperations } from '../admin/config-changes.ts'
 import { resourceTypes } from '../admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../request/context.ts'
-import type { Door } from './gateway.ts'
 import type { Done, Refused } from './outcomes.ts'
 import { handleHere } from './requests.ts'
+import type { NewTopic } from './topics.ts'
 
 /** As a client gave them, unchecked. */
 export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
 
-type Gateway = Pick<Door, 'find' | 'createTopic' | 'refusal' | 'checkQueueGroup'>
+/** The gateway's operations that the setup needs. */
+interface Gateway {
+  find(name: string): Promise<Done<{ readonly topic: Topic }>>
+  createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
+  refusal(rule: AccessRule, name: string): Refused | null
+  checkQueueGroup(groupId: string): Promise<Done>
+}
+
 type Configs = readonly (readonly [name: string, value: string])[]
 
 export const delayConfig = 'tidelog.share.delay.enable'

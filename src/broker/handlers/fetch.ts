@@ -36,13 +36,12 @@ import {
 } from '../records/fetch-sessions.ts'
 import { askedPartition, byRank, type FetchPartition, type IdlePartitions } from '../records/idle-partitions.ts'
 import { zoneOf } from '../request/client-zone.ts'
-import { peerConnection, type RequestContext } from '../request/context.ts'
+import { peerConnection, type ReadHere, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
 import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '../request/nearest-replica.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
-import type { ReadHere } from '../request/relaying.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 type TopicAnswer = FetchResponse['responses'][number]

@@ -6,11 +6,10 @@
 
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
-import type { Acks, AppendOutcome, Batch, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { MissedBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { RefusedAppend } from './append.ts'
 
 export interface TransactionalAppendsParts {
   readonly verifier: TransactionVerifier
@@ -120,7 +119,7 @@ export class TransactionalAppends {
     return open.firstOffset < (history?.restoredEnd({ topicId, index: partition.index }) ?? 0)
   }
 
-  #outcome({ partition, batch, acks }: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | RefusedAppend {
+  #outcome({ partition, batch, acks }: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {
     const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#parts.clock.monotonicMs() }
     const missed = this.#missed.get(partition)
     if (error !== 'NONE') {

@@ -10,11 +10,16 @@ import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
-import type { ZonedAsker } from '../request/client-zone.ts'
-import { type ConnectionContext, isOfClient, type RequestContext } from '../request/context.ts'
+import {
+  type ConnectionContext,
+  isOfClient,
+  type ReadHere,
+  type Relaying,
+  type RequestContext,
+  type ZonedAsker,
+} from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
-import type { ReadHere, Relaying } from '../request/relaying.ts'
 import { RelayCalls, type Serve } from './calls.ts'
 import { Envelopes, envelopeHandler } from './envelopes.ts'
 import { ForwardedAppends } from './forwarded-appends.ts'

@@ -5,10 +5,8 @@
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
-import type { RequestContext } from './context.ts'
+import type { ZonedAsker } from './context.ts'
 import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
-
-export type ZonedAsker = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
 
 /** Noted in place of a rack for a share consumer. Relays do not pass ShareFetch on, so it must see the real leaders. */
 export const noRelays = ''

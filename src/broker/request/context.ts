@@ -7,23 +7,25 @@ import type { TransactionCoordinator } from '../../coordinator/transactions/coor
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
-import type { Storage } from '../../engine/api/storage.ts'
+import type { AppendOutcome, Storage } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { principalOf } from '../../security/principal.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import type { FetchRequest } from '../../wire/messages/fetch.ts'
+import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { AclAccess } from '../access/acl-authorizer.ts'
 import type { Access } from '../access/api-permissions.ts'
 import type { ClientQuotas } from '../access/client-quotas.ts'
 import type { LeaderQueues } from '../queues/leader-api.ts'
 import type { ShareSessions } from '../queues/share-sessions.ts'
-import type { AnswerMemory } from '../records/fetch-read.ts'
+import type { ProducedBatch } from '../records/append.ts'
+import type { AnswerMemory, Found, Wanted } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchWaits } from '../records/fetch-waits.ts'
-import type { ProduceOrders, QueuedInput } from '../records/produce-order.ts'
+import type { FetchPartition } from '../records/idle-partitions.ts'
+import type { BatchPlace, ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
-import type { ReadReferrals } from './nearest-replica.ts'
-import type { Relaying } from './relaying.ts'
 import type { TopicMaker } from './topic-creation.ts'
 
 /** What the server knows of a connection; the same object for all of its requests. */
@@ -78,7 +80,8 @@ export interface BrokerParts {
   readonly produceOrders: ProduceOrders
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: FetchWaits
-  readonly readReferrals: ReadReferrals
+  /** Refers consumers to the replicas in their racks: see `nearest-replica.ts`. */
+  readonly readReferrals: { refer(wanted: Wanted[], rack: string, context: RequestContext): Wanted[] }
   /** Null or left out on a standalone node. */
   readonly relaying?: Relaying | null
   readonly topicMaker: TopicMaker
@@ -109,3 +112,33 @@ export const peerConnection: ConnectionContext = {
   advertised: { host: '', port: -1 },
   signal: new AbortController().signal,
 }
+
+export type ZonedAsker = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
+
+/** What handlers need of the relay (`broker/relay/`), which passes clients' requests on to other nodes. */
+export interface Relaying {
+  /** Zones need an object store. */
+  readonly hasZones: boolean
+  /** Appends at whichever node leads. Batches of one connection and partition keep the order of the calls. */
+  append(
+    batch: ProducedBatch,
+    header: BatchHeader,
+    place: BatchPlace | null,
+    context: RequestContext,
+  ): Promise<AppendOutcome>
+  /** Null if none of the partitions is relayed. */
+  read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null
+  /** A consumer is being sent to a relay because of its `client.rack`; or, with `noRelays`, to the writers. */
+  noteRack(asker: ZonedAsker, rack: string): void
+  /** The rack that `noteRack` was told for this client, on any node. */
+  rackOf(asker: ZonedAsker): string | null
+  /** The client has named its software in ApiVersions. */
+  noteSoftware(connection: ConnectionContext): void
+}
+
+/** Reads partitions that this node has itself, as Fetch does. */
+export type ReadHere = (
+  partitions: readonly FetchPartition[],
+  request: FetchRequest,
+  context: RequestContext,
+) => Promise<readonly Found[]>

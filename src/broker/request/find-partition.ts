@@ -4,8 +4,8 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
-import { noRelays, type ZonedAsker, ZoneView } from './client-zone.ts'
-import type { RequestContext } from './context.ts'
+import { noRelays, ZoneView } from './client-zone.ts'
+import type { RequestContext, ZonedAsker } from './context.ts'
 import { sharedListenerOf } from './nodes.ts'
 
 /** Who asks, of which broker. */

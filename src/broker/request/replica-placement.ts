@@ -2,9 +2,9 @@
 import type { NodeId } from '../../base/ids.ts'
 import { hasStorageRole, stayingStorageCount } from '../../cluster/eligibility.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import type { BrokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
-import type { BrokerParts } from './context.ts'
 
 /** Nobody asked for it: as many as there are nodes, up to this. */
 const factorDefaultMax = 3
@@ -14,7 +14,13 @@ export const storageNodeCount = (storage: Pick<Storage, 'nodes'>): number =>
   storage.nodes().filter(hasStorageRole).length
 
 /** Of topics made without one. Nodes that are down count: their copies follow when they are back. Draining ones do not. */
-export function replicationFactorDefault({ configs, storage }: Pick<BrokerParts, 'configs' | 'storage'>): number {
+export function replicationFactorDefault({
+  configs,
+  storage,
+}: {
+  readonly configs: BrokerConfigs
+  readonly storage: Storage
+}): number {
   const isSet = configs.given.has('default.replication.factor')
   return isSet
     ? configs.settings.replicationFactorDefault

@@ -12,7 +12,7 @@ import type { Refused } from '../gateway/outcomes.ts'
 import { leaveApi } from '../gateway/take-messages.ts'
 import { movedOn } from './cursor.ts'
 import type { Beginning, LeftPlace } from './partition-cursor.ts'
-import type { TakeServerParts } from './take-server.ts'
+import type { TakeServerParts } from './take-server-deps.ts'
 import type { LeftPlaces } from './uncommitted-positions.ts'
 
 /**

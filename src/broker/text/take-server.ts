@@ -9,10 +9,7 @@
  * not given out again. Only what a node had that died comes twice.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
-import type { Storage } from '../../engine/api/storage.ts'
-import type { Clock, Timer } from '../../io/clock.ts'
+import type { Timer } from '../../io/clock.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Refused } from '../gateway/outcomes.ts'
@@ -21,17 +18,9 @@ import { type Handler, handler } from '../request/handler.ts'
 import { movedOn } from './cursor.ts'
 import { TakeOver, type Term } from './cursor-failover.ts'
 import { Cursors } from './cursors.ts'
-import type { CursorDoor, LeftPlace } from './partition-cursor.ts'
+import type { LeftPlace } from './partition-cursor.ts'
+import type { TakeServerParts } from './take-server-deps.ts'
 import type { Left } from './uncommitted-positions.ts'
-
-export interface TakeServerParts {
-  /** Its groups are those of this node: what is asked of another is refused. */
-  readonly door: CursorDoor
-  readonly storage: Storage
-  readonly clock: Clock
-  readonly groups: GroupCoordinator
-  readonly forwarder: Forwarder
-}
 
 type Asked = Body<(typeof takeApi)['request']>
 type Answer = Draft<(typeof takeApi)['response']>

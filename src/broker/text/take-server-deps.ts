@@ -1,0 +1,15 @@
+/** What the cursors at a group's coordinator, and their failover, need of the broker. */
+import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
+import type { Forwarder } from '../../engine/api/forward.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { CursorDoor } from './partition-cursor.ts'
+
+export interface TakeServerParts {
+  /** Its groups are those of this node: what is asked of another is refused. */
+  readonly door: CursorDoor
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly groups: GroupCoordinator
+  readonly forwarder: Forwarder
+}
