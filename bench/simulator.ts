@@ -4,7 +4,8 @@
  * segments, short ticks and bad networks make five times the events.
  */
 
-import { type ClusterScenario, type Conditions, runCluster } from '../src/sim/cores/run.ts'
+import type { Conditions } from '../src/sim/cores/conditions.ts'
+import { type ClusterScenario, runCluster } from '../src/sim/cores/run.ts'
 import { storm } from '../src/sim/cores/scenarios/storm.ts'
 
 const simulatedMs = Number(process.argv[2] ?? 300) * 1000

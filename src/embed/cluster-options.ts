@@ -7,7 +7,7 @@ import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { nodeSettings } from '../node/settings.ts'
-import type { DoorPort, Settings } from '../server/settings/settings.ts'
+import type { DoorPort, Settings } from '../server/settings/types.ts'
 import {
   type BrokerStartOptions,
   type CheckedOptions,

@@ -6,14 +6,14 @@ import { nodeLogSettings } from '../engine/settings.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
+import { logLevels } from '../server/settings/settings.ts'
 import {
   type ConsoleMode,
   consoleModes,
   type DoorPort,
   type LogLevel,
-  logLevels,
   type Settings,
-} from '../server/settings/settings.ts'
+} from '../server/settings/types.ts'
 import { shown, wrongOption } from './failure.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'

@@ -1,8 +1,8 @@
 /** Who may come into a broker inside a program, and what he may do there. The program itself is stopped by nothing. */
 import { TidelogError } from '../base/errors.ts'
 import { mechanismNumbers } from '../cluster/security-state.ts'
+import type { ChangeOutcome } from '../engine/api/change-outcome.ts'
 import type { SecurityStore } from '../engine/api/security-store.ts'
-import type { ChangeOutcome } from '../engine/api/storage.ts'
 import {
   aclsOf,
   type NamedResources,

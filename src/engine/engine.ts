@@ -37,12 +37,12 @@ import { nodeSettings } from '../node/settings.ts'
 import { StoredCopies } from '../node/stored-copies.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
+import type { ChangeOutcome } from './api/change-outcome.ts'
 import { proposeAtLevel } from './api/propose-at-level.ts'
 import { SecurityStore } from './api/security-store.ts'
 import type { Sweeping } from './api/services.ts'
 import type {
   Assignments,
-  ChangeOutcome,
   ClusterNode,
   CreateOutcome,
   Election,

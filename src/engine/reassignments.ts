@@ -11,9 +11,10 @@ import type { Clock } from '../io/clock.ts'
 import { placeNextSegment } from '../node/next-segment.ts'
 import type { Node } from '../node/node.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
+import type { ChangeOutcome } from './api/change-outcome.ts'
 import { nodesText } from './api/cluster-findings.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
-import type { ChangeOutcome, Election, Move, Storage } from './api/storage.ts'
+import type { Election, Move, Storage } from './api/storage.ts'
 
 export interface ReplicaMovesParts {
   readonly clock: Clock

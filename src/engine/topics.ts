@@ -11,16 +11,9 @@ import { clusterSizeOf, replicationFor } from '../config/min-insync.ts'
 import { notStoredText } from '../config/tiering-rules.ts'
 import type { Random } from '../io/random.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
+import type { ChangeOutcome } from './api/change-outcome.ts'
 import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
-import type {
-  Assignments,
-  ChangeOutcome,
-  CreateOutcome,
-  Election,
-  GrowOutcome,
-  Move,
-  TopicSpec,
-} from './api/storage.ts'
+import type { Assignments, CreateOutcome, Election, GrowOutcome, Move, TopicSpec } from './api/storage.ts'
 import type { OpenTopics } from './open-topics.ts'
 import { electLeader, kafkaError, type ReplicaMovesParts, reassign, unassign } from './reassignments.ts'
 

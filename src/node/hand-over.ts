@@ -8,8 +8,8 @@
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
 import { isStored, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
-import type { ChainOrder } from '../cluster/control/controller.ts'
 import { type Room, roomiest } from '../cluster/control/room.ts'
+import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
 

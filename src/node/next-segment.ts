@@ -1,9 +1,10 @@
 /** Where a writer places its next segment: on the nodes that it reaches, and with the next writer where writers rotate. */
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId, Placement, SealReason, Segment } from '../chain/segment.ts'
-import { type ChainOrder, segmentWriterConfig } from '../cluster/control/controller.ts'
+import { segmentWriterConfig } from '../cluster/control/controller.ts'
 import { placeNext } from '../cluster/control/placement.ts'
 import type { Room } from '../cluster/control/room.ts'
+import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
 

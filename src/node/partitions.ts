@@ -5,7 +5,7 @@ import { highWatermark, logEnd, mustWait, type ReadLimit, readLimit, roleOf } fr
 import type { Acks, NewBatch } from '../chain/events.ts'
 import type { Role } from '../chain/queries.ts'
 import type { PartitionId, SealReason, Segment } from '../chain/segment.ts'
-import type { ChainOrder } from '../cluster/control/controller.ts'
+import type { ChainOrder } from '../cluster/control/round.ts'
 import { type ChainDriver, committedHere, type OnResult } from './chain-driver.ts'
 import { type Placing, placeNextSegment } from './next-segment.ts'
 import type { NodeView } from './view.ts'

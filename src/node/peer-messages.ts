@@ -2,8 +2,8 @@
 import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
-import type { ChainOrder } from '../cluster/control/controller.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
+import type { ChainOrder } from '../cluster/control/round.ts'
 import type { Message as RaftMessage } from '../raft/messages.ts'
 
 export type PeerMessage =

@@ -19,43 +19,17 @@ import type { Engine } from '../engine/engine.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
 import { KnownNodes, loadKnownNodes } from '../engine/joining/known-nodes.ts'
 import { identityOf } from '../engine/stateless/entry.ts'
-import type { Clock } from '../io/clock.ts'
-import type { Disk } from '../io/disk.ts'
 import type { Neighbors, StatelessFacts } from '../io/network.ts'
-import type { Random } from '../io/random.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { type Address, isLoopback } from '../platform/sockets/address.ts'
 import { type Admitted, anyNode, type PeerAddress } from '../wire/peer-join.ts'
-import type { Logger } from './logging/log.ts'
+import type { ClusterOptions, StatelessEntry } from './cluster-options.ts'
 import { settleLostState } from './lost-state.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { PeerNeighbors } from './peers/neighbors.ts'
 import { type PeerIdentity, type PeerParts, Peers } from './peers/network.ts'
-import type { PeerTransport } from './peers/transport.ts'
-import { type ClusterSettings, foundersOf, ownAddress } from './settings/cluster-settings.ts'
-import type { StatelessNode } from './stateless.ts'
-
-export interface ClusterOptions {
-  readonly settings: ClusterSettings
-  /** In the place of clear text. */
-  readonly transport?: PeerTransport | undefined
-  /** The data directory, which is this process's already. */
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Logger
-  /** For people, at each change: what has to happen before the node can go on. Null: nothing any more. */
-  readonly onWait: (until: string | null) => void
-  /** The process is to end: nobody waits for others then. */
-  readonly signal: AbortSignal
-  /** A directory that has lost state may go on (`lost-state.ts`). */
-  readonly acceptDataLoss?: boolean
-  /** With `--stateless`: decides what becomes of the data directory. */
-  readonly stateless?: Pick<StatelessNode, 'enter'> | undefined
-  /** Rejects where a new node must not become a member after all. Until it registers, the cluster has only reserved its id. */
-  readonly checkAdmission?: (admitted: Admitted) => Promise<void>
-}
+import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 /** The other nodes, whatever lies between. */
 export type PeerLinks = Pick<Peers, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
@@ -115,10 +89,7 @@ const firstNodeId = 1 as NodeId
 const statelessJoinMs = 15_000
 
 /** Rejects with the reason of the signal when that comes first. */
-async function statelessIdentityOf(
-  options: ClusterOptions,
-  stateless: Pick<StatelessNode, 'enter'>,
-): Promise<NodeIdentity> {
+async function statelessIdentityOf(options: ClusterOptions, stateless: StatelessEntry): Promise<NodeIdentity> {
   const { settings, disk, random, clock, signal } = options
   const unknown = settings.nodeId === anyNode && settings.join === undefined ? firstNodeId : settings.nodeId
   for (;;) {

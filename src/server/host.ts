@@ -9,7 +9,7 @@ import { openFilesLimit } from '../platform/open-files.ts'
 import { type EnterCluster, enterCluster } from './cluster.ts'
 import { kafkaService } from './kafka/dispatch.ts'
 import type { Service } from './net/connection.ts'
-import type { Settings } from './settings/settings.ts'
+import type { Settings } from './settings/types.ts'
 
 export interface Host {
   /** Replaces the data directory of the settings; null to use that directory. */

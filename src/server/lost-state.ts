@@ -5,7 +5,7 @@ import { lostStateText, rejoinAdvice } from '../cluster/refused-disk.ts'
 import { nodesText } from '../engine/api/cluster-findings.ts'
 import { afterLostState, goOnAsBackup, rejoin } from '../engine/joining/rejoin.ts'
 import { sleep } from '../io/clock.ts'
-import type { ClusterOptions } from './cluster.ts'
+import type { ClusterOptions } from './cluster-options.ts'
 import type { Peers } from './peers/network.ts'
 
 const askMs = 200

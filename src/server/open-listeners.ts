@@ -26,7 +26,7 @@ import { defaultLimits } from './net/connection-limits.ts'
 import { Waits } from './net/waits.ts'
 import type { NodeTls } from './open-tls.ts'
 import { ownAddress } from './settings/cluster-settings.ts'
-import type { DoorPort, Settings } from './settings/settings.ts'
+import type { DoorPort, Settings } from './settings/types.ts'
 import type { Startup } from './startup.ts'
 import { TextServer } from './text/server.ts'
 

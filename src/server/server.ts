@@ -24,7 +24,8 @@ import { type Doors, type Listeners, openHttp, openListeners } from './open-list
 import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
 import { openTls, peerTransport } from './open-tls.ts'
 import { type ClusterSettings, registeredAddresses } from './settings/cluster-settings.ts'
-import { openToAll, type Settings } from './settings/settings.ts'
+import { openToAll } from './settings/settings.ts'
+import type { Settings } from './settings/types.ts'
 import type { Startup } from './startup.ts'
 import { type Reopening, StatelessNode } from './stateless.ts'
 

@@ -4,7 +4,7 @@ import type { Host } from './host.ts'
 import type { Health } from './http/health.ts'
 import type { LoginLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
-import type { Settings } from './settings/settings.ts'
+import type { Settings } from './settings/types.ts'
 
 export interface Startup {
   readonly settings: Settings

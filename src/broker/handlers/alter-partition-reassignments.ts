@@ -6,8 +6,9 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
+import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { within } from '../../engine/api/deadline.ts'
-import type { ChangeOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {

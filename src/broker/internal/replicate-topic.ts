@@ -2,8 +2,9 @@
  * The request behind `tidelog topic config --replication-factor` and `--unassign`. Kafka's protocol changes the number of replicas only by
  * naming nodes, and an assigned partition is never balanced.
  */
+
+import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import type { ChangeOutcome } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { bool, int16, int32, message, nullableString, string } from '../../wire/messages/schema.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

@@ -6,12 +6,12 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
+import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import type {
   Acks,
   AppendOutcome,
   Assignments,
   Batch,
-  ChangeOutcome,
   ClusterNode,
   CreateOutcome,
   Election,

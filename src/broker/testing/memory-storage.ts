@@ -21,6 +21,7 @@ import { type BrokerConfigs, topicSettings } from '../../config/configs.ts'
 import { isInternalTopic } from '../../config/topic-names.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { BrokerConfigStore } from '../../engine/api/broker-config-store.ts'
+import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { SecurityStore } from '../../engine/api/security-store.ts'
 import type {
   AbortedTransaction,
@@ -28,7 +29,6 @@ import type {
   ActiveProducer,
   AppendOutcome,
   Batch,
-  ChangeOutcome,
   ClusterNode,
   CreateOutcome,
   Election,

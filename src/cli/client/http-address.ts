@@ -9,20 +9,12 @@ import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags } from '../terminal/options.ts'
 import { brokerConfigAt } from './broker-ask.ts'
 import { parseBrokers } from './brokers.ts'
-import { askApi, isObject } from './http-api.ts'
+import { askApi, type HttpDoor, isObject } from './http-api.ts'
 import { unreachable } from './unreachable.ts'
 
 const httpPort = 8080
 const answerMsMax = 3_000
 const configName = 'tidelog.http.address'
-
-export interface HttpDoor {
-  readonly address: Address
-  /** False where nobody said that it is this broker's. */
-  readonly isCertain: boolean
-  /** No Kafka listener responded: the broker may still be starting. */
-  readonly isBrokerSilent?: boolean
-}
 
 /** As the user says; else as the first broker that answers says; else the usual port at the host of the first. */
 export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = httpPort): Promise<HttpDoor> {

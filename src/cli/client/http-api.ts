@@ -9,7 +9,6 @@ import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { parseBrokers } from './brokers.ts'
 import { basicLogin, clientSecurity } from './client-config.ts'
-import type { HttpDoor } from './http-address.ts'
 
 const answerMsMax = 10_000
 
@@ -129,4 +128,12 @@ function parsed(text: string): unknown {
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+export interface HttpDoor {
+  readonly address: Address
+  /** False where nobody said that it is this broker's. */
+  readonly isCertain: boolean
+  /** No Kafka listener responded: the broker may still be starting. */
+  readonly isBrokerSilent?: boolean
 }

@@ -104,3 +104,8 @@ function named(name: 'key' | 'value', bytes: Buffer | null): Record<string, stri
     return { [`${name}Base64`]: bytes.toString('base64') }
   }
 }
+
+/** Prints a piece, or the first `count` of it where that was all that is wanted. */
+export type Printer = (
+  records: readonly ConsumedRecord[],
+) => Promise<{ readonly count: number; readonly goesOn: boolean }>

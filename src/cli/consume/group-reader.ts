@@ -8,13 +8,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Consumer, type GroupPartitionsAssigner, type Message, type MessagesStream } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { type Cluster, offsetAt, type TopicFacts } from '../client/connection.ts'
-import type { Printer } from './run.ts'
 import '../client/decoders.ts'
 import { CommittedConsumer, isolationOf } from '../client/isolation.ts'
 import { isPassing, retriesMax, retryMs } from '../client/retry.ts'
 import { findGroup } from '../group/describe.ts'
 import { attempt, CliError, kafkaErrorName, OutputClosed } from '../terminal/failure.ts'
-import type { ConsumedRecord } from './format.ts'
+import type { ConsumedRecord, Printer } from './format.ts'
 
 export interface MemberOptions {
   readonly group: string

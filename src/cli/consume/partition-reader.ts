@@ -7,7 +7,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { fetchV17, KafkaRecord, RecordsBatch } from '@platformatic/kafka'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cluster, TopicFacts } from '../client/connection.ts'
-import type { Printer } from './run.ts'
 import '../client/decoders.ts'
 import { controlBit, hideAborted, isolationOf } from '../client/isolation.ts'
 import { offsetsOf } from '../client/places.ts'
@@ -15,7 +14,7 @@ import { isPassing, retriesMax, retryMs } from '../client/retry.ts'
 import { kafkaErrorName } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
 import type { Place } from '../terminal/values.ts'
-import type { ConsumedRecord } from './format.ts'
+import type { ConsumedRecord, Printer } from './format.ts'
 
 export interface ReadOptions {
   readonly from: Place

@@ -11,7 +11,7 @@ import type { BrokerFlags } from '../terminal/options.ts'
 import { type OutputFormat, printable, timeText, write, yamlOf } from '../terminal/output.ts'
 import type { Place } from '../terminal/values.ts'
 import { chosen } from '../topic/change.ts'
-import { type ConsumedRecord, compileFormat, recordJson } from './format.ts'
+import { type ConsumedRecord, compileFormat, type Printer, recordJson } from './format.ts'
 
 interface ConsumeFlags extends BrokerFlags {
   readonly offset?: Place
@@ -23,11 +23,6 @@ interface ConsumeFlags extends BrokerFlags {
   readonly format?: string
   readonly output?: OutputFormat
 }
-
-/** Prints a piece, or the first `count` of it where that was all that is wanted. */
-export type Printer = (
-  records: readonly ConsumedRecord[],
-) => Promise<{ readonly count: number; readonly goesOn: boolean }>
 
 export async function consume(name: string, flags: ConsumeFlags): Promise<void> {
   refuseContradictions(flags)

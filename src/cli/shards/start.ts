@@ -13,7 +13,6 @@ import { checkJournalStore } from '../../server/data-dir/journal-store.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { takeDataDir } from '../../server/data-dir/take-data-dir.ts'
 import { type Logger, openLog } from '../../server/logging/log.ts'
-import type { Settings } from '../../server/settings/settings.ts'
 import {
   environmentOfShard,
   firstNodeIdOf,
@@ -23,6 +22,7 @@ import {
   type ShardPlace,
   settingsOfShard,
 } from '../../server/settings/shards.ts'
+import type { Settings } from '../../server/settings/types.ts'
 import { makeCertificate } from '../../server/tls/make-certificate.ts'
 import { firstFreePort, tryPort } from '../cluster/ports.ts'
 import { ownProgram, runProcesses } from '../cluster/processes.ts'

@@ -9,9 +9,10 @@ import { elastic } from '../commands.ts'
 import { loadOf } from '../node-load.ts'
 import { redundancyOf } from '../redundancy.ts'
 import { coolDownMs, movesMax, takeReport } from './balancer.ts'
-import { type ControllerSettings, control, createController, defaultControllerSettings } from './controller.ts'
+import { control, createController, defaultControllerSettings } from './controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './liveness.ts'
 import { busiestMax } from './load-reports.ts'
+import type { ControllerSettings } from './round.ts'
 
 const mb = 1_000_000
 

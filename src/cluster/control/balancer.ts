@@ -19,9 +19,9 @@ import { mayStore, mayWrite } from '../eligibility.ts'
 import type { Topic } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
 import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
-import type { ControllerSettings, Round } from './controller.ts'
 import { type BalanceStatus, type BusyPartition, type LoadReport, reportMs } from './load-reports.ts'
 import { placeNext } from './placement.ts'
+import type { ControllerSettings, Round } from './round.ts'
 import { planZones } from './zone-moves.ts'
 
 /** The metadata remembers 1,024 outcomes, and other commands need their share. */

@@ -12,10 +12,10 @@ import {
   control,
   createController,
   defaultControllerSettings,
-  type Order,
   segmentWriterConfig,
 } from './controller.ts'
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './liveness.ts'
+import type { Order } from './round.ts'
 
 let cluster: TestCluster
 let grantor: Grantor

@@ -6,8 +6,8 @@ import { namedCopies } from '../commands.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
-import type { ControllerSettings, Round } from './controller.ts'
 import { DiskRelief } from './disk-relief.ts'
+import type { ControllerSettings, Round } from './round.ts'
 
 /** A large segment takes its time, more so when there are many: another node that begins anew would not be quicker. */
 const slowestBytesPerMs = 4096

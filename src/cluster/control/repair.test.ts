@@ -6,8 +6,9 @@ import type { PartitionId, Segment } from '../../chain/segment.ts'
 import { id, node, TestCluster } from '../cluster.test-kit.ts'
 import { elastic } from '../commands.ts'
 import { holdingsOf } from '../holdings.ts'
-import { defaultControllerSettings, type Order, type Round } from './controller.ts'
+import { defaultControllerSettings } from './controller.ts'
 import { createRepairs, repair } from './repair.ts'
+import type { Order, Round } from './round.ts'
 
 const settings = { ...defaultControllerSettings, absenceMs: 300_000 }
 const roundMs = 250

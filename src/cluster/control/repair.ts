@@ -25,7 +25,6 @@ import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
 import { AuditQueue, type Budget } from './audit-queue.ts'
-import type { ControllerSettings, Round } from './controller.ts'
 import {
   ableFor,
   type CopyOrders,
@@ -38,6 +37,7 @@ import {
   receiversOf,
   sendOrder,
 } from './copy-orders.ts'
+import type { ControllerSettings, Round } from './round.ts'
 
 /** Of one partition, in one round. */
 const removalsMax = 32

@@ -2,7 +2,7 @@
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { SecurityCommand, SecurityState } from '../../cluster/security-state.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { ChangeOutcome } from './storage.ts'
+import type { ChangeOutcome } from './change-outcome.ts'
 
 export class SecurityStore {
   readonly #state: () => SecurityState

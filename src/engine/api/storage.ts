@@ -22,6 +22,7 @@ import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
+import type { ChangeOutcome } from './change-outcome.ts'
 import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
 import type { DepartureService, Drain } from './departures.ts'
 import type { AskNode } from './peer-api.ts'
@@ -212,11 +213,6 @@ export interface TopicSpec {
 export type CreateOutcome =
   | { readonly error: 'NONE'; readonly topic: Topic }
   | { readonly error: Exclude<KafkaErrorName, 'NONE'>; readonly message: string }
-
-export interface ChangeOutcome {
-  readonly error: KafkaErrorName
-  readonly message: string | null
-}
 
 export type GrowOutcome = ChangeOutcome
 

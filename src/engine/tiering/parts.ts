@@ -16,7 +16,7 @@ import type { ClusterId, ObjectName } from '../../objects/keys.ts'
 import { isUndecided } from '../api/faults.ts'
 import type { OtherCopies, Topic } from '../api/storage.ts'
 import type { Lifetime } from './lifetime.ts'
-import type { StoreUse } from './store-meter.ts'
+import type { StoreUse } from './request-gate.ts'
 
 /** What a person should hear of; `problem` asks for one who does something. */
 export interface ArchiveEvent {

@@ -4,7 +4,6 @@
  * Reads for consumers have a limit of their own (`objects/store-gets.ts`).
  */
 import type { Lifetime } from './lifetime.ts'
-import type { StoreUse } from './store-meter.ts'
 
 const underWayMax = 8
 
@@ -43,3 +42,6 @@ export class RequestGate {
     return undefined
   }
 }
+
+/** What a request is for. */
+export type StoreUse = 'upload' | 'read' | 'metadata' | 'delete' | 'scrub' | 'journal' | 'relay'

@@ -10,10 +10,8 @@ import type { Clock } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
 import type { Lifetime } from './lifetime.ts'
-import { RequestGate } from './request-gate.ts'
+import { RequestGate, type StoreUse } from './request-gate.ts'
 
-/** What a request is for. */
-export type StoreUse = 'upload' | 'read' | 'metadata' | 'delete' | 'scrub' | 'journal' | 'relay'
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 
 const operations: readonly StoreOperation[] = ['put', 'get', 'list', 'remove']

@@ -8,7 +8,7 @@
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { AwsV4Signer } from 'aws4fetch'
-import { BufferPool, type PooledBuffer } from '../../base/buffer-pool.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -17,6 +17,7 @@ import type { CredentialSource, Credentials } from './credentials.ts'
 import { DirectGets } from './direct-gets.ts'
 import { signForGoogle } from './google.ts'
 import { agentFor, proxyFailure } from './proxy.ts'
+import type { S3Answer } from './s3-answer.ts'
 import { failureOf } from './s3-errors.ts'
 import { limitMsOf, SilenceTimer, type TimeLimits } from './time-limit.ts'
 
@@ -40,14 +41,6 @@ export interface S3Request {
   readonly signal?: AbortSignal | undefined
   /** For error texts: `writing a/b`. */
   readonly doing: string
-}
-
-export interface S3Answer {
-  readonly status: number
-  readonly headers: http.IncomingHttpHeaders
-  readonly body: Rope
-  /** Of the pieces that were asked for, if it came in them: held for whoever asked. */
-  readonly memory?: readonly PooledBuffer[]
 }
 
 /** Errors are told in little. */

@@ -5,7 +5,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { StoreErrorCode } from '../../io/object-store.ts'
-import type { S3Answer } from './s3-connection.ts'
+import type { S3Answer } from './s3-answer.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
 
 /** Those whose status says something else. `XAdminUserNotFound` is versitygw's word for an unknown access key, with a 404. */

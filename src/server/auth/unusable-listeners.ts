@@ -1,7 +1,7 @@
 /** SASL listeners at which no client can authenticate. They open all the same, since users can be added while the broker runs. */
 import { isLoopback } from '../../platform/sockets/address.ts'
 import { asksLogin, type KafkaListener } from '../settings/kafka-listeners.ts'
-import type { Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 
 /** A warning for each. */
 export function unusableListeners(settings: Pick<Settings, 'listeners' | 'broker'>, hasUsers: boolean): string[] {

@@ -3,8 +3,8 @@
 import { TidelogError } from '../../base/errors.ts'
 import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
 import type { TokenSettings } from '../../config/configs.ts'
+import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { changeOutcomeOf, type SecurityStore } from '../../engine/api/security-store.ts'
-import type { ChangeOutcome } from '../../engine/api/storage.ts'
 import { NotYetStored } from '../../node/stored-metadata.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
@@ -15,7 +15,7 @@ import { credentialOf, keysOf, saltPassword, scramMechanisms } from '../../secur
 import { type Tokens, UserAuthenticator } from '../../security/users.ts'
 import type { LoginLog } from '../logging/authentication-log.ts'
 import type { Logger } from '../logging/log.ts'
-import type { Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 import { unusableListeners } from './unusable-listeners.ts'
 
 interface UserParts {

@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, parse, resolve, sep } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
-import type { Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 
 type Folders = Pick<Settings, 'dataDir' | 'journalStore' | 'journalDir' | 'disks' | 'store'>
 

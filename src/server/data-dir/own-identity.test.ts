@@ -4,7 +4,8 @@ import { type TempDir, tempDir } from '../../../test/support/temp-dir.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { loadIdentity } from '../../cluster/identity.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
-import { readSettings, type Settings } from '../settings/settings.ts'
+import { readSettings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 import { settleNodeId } from './own-identity.ts'
 
 let folder: TempDir

@@ -4,7 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { loadIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { nodeRandom } from '../../platform/random.ts'
-import type { Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 
 /**
  * Throws `CONFIG` for another node's directory. A new one becomes this node's at once where it is by itself; in a cluster, that waits for

@@ -28,7 +28,7 @@ import type { Logger } from '../logging/log.ts'
 import { Peers } from '../peers/network.ts'
 import type { PeerTransport } from '../peers/transport.ts'
 import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
-import type { Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/types.ts'
 
 export interface RestoreParts {
   readonly settings: Settings

@@ -7,7 +7,7 @@ import type { GroupOffset } from '../../broker/gateway/group-view.ts'
 import { lacksReplicas } from '../../cluster/redundancy.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Metric, Sample } from './metric.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 
 const ofPartition = ['topic', 'partition'] as const
 const ofGroupPartition = ['consumergroup', 'topic', 'partition'] as const

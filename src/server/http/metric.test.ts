@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Histogram } from '../../base/histogram.ts'
 import { linesOf, type Metric } from './metric.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 
 const nothing = {} as Snapshot
 const facts = { name: 'm', help: 'A metric.' }

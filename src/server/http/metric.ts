@@ -1,6 +1,6 @@
 /** A metric as a row of a table: what it is called, what it means, and how it is found in a snapshot of the node. */
 import type { Histogram } from '../../base/histogram.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 
 /** As text where several metrics have the same, each for thousands of series. */
 export type Labels = string | Readonly<Record<string, string | number>>

@@ -6,7 +6,8 @@ import { exporterMetrics } from './exporter-metrics.ts'
 import { packedStream } from './gzip.ts'
 import { linesOf, type Metric } from './metric.ts'
 import { nodeMetrics } from './node-metrics.ts'
-import { type Snapshot, takeSnapshot } from './snapshot.ts'
+import { takeSnapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 import { breathe, type Subject } from './subject.ts'
 
 const keptMsMax = 2_000

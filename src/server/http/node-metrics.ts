@@ -4,7 +4,7 @@ import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { relayMetrics } from './relay-metrics.ts'
 import { replicaMetrics } from './replica-metrics.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 import { storeMetrics } from './store-metrics.ts'
 
 export const nodeMetrics: readonly Metric[] = [

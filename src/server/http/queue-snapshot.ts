@@ -3,11 +3,10 @@
  * the partition leaders. Each leader reports its own deliveries and acknowledgements.
  */
 import type { Broker } from '../../broker/broker.ts'
-import type { QueueCounts } from '../../broker/queues/api.ts'
-import type { QueueActivity } from '../../broker/queues/led-queue.ts'
 import { peerConnection } from '../../broker/request/context.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { labelText } from './metric.ts'
+import type { QueueSnapshot } from './snapshot-types.ts'
 import { breathe, type Subject } from './subject.ts'
 
 /** The lines of a partition's counts, of a group at its coordinator, and of its activity at a leader. */
@@ -16,16 +15,6 @@ export const queueLines = { partition: 8, group: 1, activity: 6 }
 /** A leader that does not respond must not cost the whole scrape. */
 export const countMsMax = 3_000
 const groupsAtOnce = 64
-
-export interface QueueSnapshot {
-  readonly partitions: readonly { readonly labels: string; readonly of: QueueCounts }[]
-  /** By group: its partitions without counts. */
-  readonly unknown: ReadonlyMap<string, number>
-  readonly activity: readonly (readonly [groupId: string, QueueActivity])[]
-  /** Groups whose series did not fit. */
-  readonly leftOut: number
-  readonly lines: number
-}
 
 /** `groupIds`: the share groups that this node coordinates, in order. */
 export async function gatherQueues(

@@ -7,7 +7,7 @@ import { StoreMeter } from '../../engine/tiering/store-meter.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import { linesOf } from './metric.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 import { storeMetrics } from './store-metrics.ts'
 
 const dayMs = 86_400_000

@@ -1,11 +1,11 @@
 /** Metrics of the object store: what is asked of it, what is in it, what waits. Without a store they have no series. */
 
 import { dollarsOfRoom } from '../../config/store-prices.ts'
-import type { StoreUse } from '../../engine/tiering/store-meter.ts'
+import type { StoreUse } from '../../engine/tiering/request-gate.ts'
 import { placesOf } from '../../engine/tiering/tiered-bytes.ts'
 import type { Archive } from '../../engine/tiering/tiering.ts'
 import type { Metric, Sample } from './metric.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Snapshot } from './snapshot-types.ts'
 
 export const storeMetrics: readonly Metric[] = [
   {

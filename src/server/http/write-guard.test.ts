@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import { describe, it } from 'node:test'
-import type { HttpWrites } from '../settings/settings.ts'
+import type { HttpWrites } from '../settings/types.ts'
 import { AllowedHosts } from './hosts.ts'
 import { WriteGuard } from './write-guard.ts'
 

@@ -8,7 +8,7 @@
 import type { IncomingMessage } from 'node:http'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 import { bodyBytesMax } from '../../wire/json-bytes.ts'
-import type { ConsoleMode, HttpWrites } from '../settings/settings.ts'
+import type { ConsoleMode, HttpWrites } from '../settings/types.ts'
 import { hasBody, isFromConsole } from './answer.ts'
 import { type AllowedHosts, authorityOf, hostOf, isLocalName } from './hosts.ts'
 import { type Problem, problem } from './problem.ts'

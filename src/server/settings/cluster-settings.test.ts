@@ -5,7 +5,8 @@ import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { clientAddressesOf } from '../../cluster/metadata.ts'
 import { registeredAddresses } from './cluster-settings.ts'
-import { readSettings, type Settings } from './settings.ts'
+import { readSettings } from './settings.ts'
+import type { Settings } from './types.ts'
 
 type Texts = Readonly<Record<string, string>>
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { readSettings, type SettingSources, type Settings } from './settings.ts'
+import { readSettings, type SettingSources } from './settings.ts'
+import type { Settings } from './types.ts'
 
 /** What a test sets; flags as `--name value` pairs without the dashes. */
 interface Given {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { readSettings, type Settings } from './settings.ts'
+import { readSettings } from './settings.ts'
 import { environmentOfShard, portsProblem, settingsOfShard, shardPlaceIn } from './shards.ts'
+import type { Settings } from './types.ts'
 
 const given = (...flags: readonly (readonly [string, string])[]): Settings => {
   const files = { readFile: () => assert.fail('no file is named') }

@@ -13,7 +13,7 @@ import type { Address } from '../../platform/sockets/address.ts'
 import type { WantedPort } from '../../platform/sockets/bind.ts'
 import { type ClusterSettings, ownAddress } from './cluster-settings.ts'
 import { shardVariable } from './environment.ts'
-import type { DoorPort, Settings } from './settings.ts'
+import type { DoorPort, Settings } from './types.ts'
 
 /** Each has a vote in the metadata's Raft group. */
 export const shardsMax = 16

@@ -1,7 +1,7 @@
 /** The certificate of a machine that was given none, as its settings say that it needs one. */
 import type { Logger } from '../logging/log.ts'
-import type { Settings } from '../settings/settings.ts'
 import { ownFiles } from '../settings/tls-settings.ts'
+import type { Settings } from '../settings/types.ts'
 
 export async function makeCertificate({ dataDir, host, advertise, httpNames }: Settings, log: Logger): Promise<void> {
   const { makeOwnCertificate } = await import('./own-certificate.ts')

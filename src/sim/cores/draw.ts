@@ -8,10 +8,10 @@ import { type ChainSettings, chainSettings } from '../../chain/settings.ts'
 import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import type { RaftSettings } from '../../raft/events.ts'
+import type { Conditions } from './conditions.ts'
 import type { DiskSettings } from './disk.ts'
 import type { Trouble, Troubles } from './nemesis.ts'
 import type { NetworkSettings } from './network.ts'
-import type { Conditions } from './run.ts'
 import type { ClusterTuning } from './tuning.ts'
 
 export function drawConditions(prng: Prng): Conditions {

@@ -4,27 +4,14 @@
  */
 import { Prng } from '../../base/prng.ts'
 import { isReleased } from '../../chain/segment.ts'
-import { type ClientOptions, type Clients, startClients } from './clients.ts'
+import { type Clients, startClients } from './clients.ts'
 import { Cluster } from './cluster.ts'
-import type { DiskSettings } from './disk.ts'
+import type { Conditions } from './conditions.ts'
 import { drawConditions } from './draw.ts'
 import { History, type HistoryEvent } from './history.ts'
-import { Nemesis, type Troubles } from './nemesis.ts'
-import type { NetworkSettings } from './network.ts'
+import { Nemesis } from './nemesis.ts'
 import { Oracle } from './oracle.ts'
-import type { ClusterTuning } from './tuning.ts'
 import type { Anomaly } from './witness.ts'
-
-/** What a seed draws, unless a scenario says otherwise. */
-export interface Conditions {
-  readonly tuning: ClusterTuning
-  readonly network: NetworkSettings
-  readonly disk: DiskSettings
-  readonly troubles: Troubles
-  readonly clients: ClientOptions
-  /** How long faults last. */
-  readonly troubledMs: number
-}
 
 export interface ClusterScenario {
   readonly name: string

@@ -1,8 +1,8 @@
 /** The sizes and times of a simulated cluster: small, so that everything that happens once a day happens every second. */
 import type { SegmentLimits } from '../../chain/events.ts'
 import type { ChainSettings } from '../../chain/settings.ts'
-import type { ControllerSettings } from '../../cluster/control/controller.ts'
 import type { LivenessSettings } from '../../cluster/control/liveness.ts'
+import type { ControllerSettings } from '../../cluster/control/round.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 

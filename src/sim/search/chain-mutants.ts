@@ -2,7 +2,8 @@
  * Planted bugs of the chain's core, one per rule that keeps what was acknowledged. Rules that are about time (the lease of a
  * writer that vouches alone) are the simulator's.
  */
-import type { Edit } from '../single/mutant-list.ts'
+
+import type { Edit } from '../single/mutant.ts'
 import type { SearchMutant } from './search-mutant.ts'
 
 export const chainMutants: readonly SearchMutant[] = [

@@ -1,5 +1,5 @@
 /** A planted bug of a core: what is changed in its text, and which model must find it. */
-import type { Edit } from '../single/mutant-list.ts'
+import type { Edit } from '../single/mutant.ts'
 
 export interface SearchMutant {
   readonly name: string

@@ -8,7 +8,6 @@
  */
 import { crc32, gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { crc32c } from '../../base/crc32c.ts'
-import type { Codec, PartitionRules } from './history.ts'
 
 const headerBytes = 61
 const crcFrom = 21
@@ -147,4 +146,20 @@ function unpack(batch: Buffer): Buffer {
   } catch {
     return Buffer.alloc(0)
   }
+}
+
+/** Those that come with Node. */
+export type Codec = 'none' | 'gzip' | 'zstd'
+
+export interface PartitionRules {
+  /** Acknowledged before the sync: a power loss may take the newest records. */
+  readonly relaxed: boolean
+  readonly stampsAppendTime: boolean
+  /** -1 for no limit. */
+  readonly retentionMs: number
+  readonly retentionBytes: number
+  /** How every batch is stored, whatever its producer chose; left out where batches stay as they come. */
+  readonly codec?: Codec
+  /** Every record must have a key. */
+  readonly compacts?: boolean
 }

@@ -6,9 +6,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { virtualEpochMs } from '../fakes/clock.ts'
-import { fingerprint, makeBatch, readBatches, type StoredBatch } from './batches.ts'
-import { type AnomalyKind, anomalyKinds, check } from './checker.ts'
-import type { FoundOffset, HistoryEvent, Marks, PartitionRules, SentBatch } from './history.ts'
+import { type AnomalyKind, anomalyKinds } from './anomalies.ts'
+import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
+import { check } from './checker.ts'
+import type { FoundOffset, HistoryEvent, Marks, SentBatch } from './history.ts'
 
 const strict: PartitionRules = { relaxed: false, stampsAppendTime: false, retentionMs: -1, retentionBytes: -1 }
 

@@ -1,51 +1,18 @@
 /**
  * Reads a history and says what must never happen but did. The names of anomalies are those of the taxonomy in
- * `docs/internals/simulator.md`; each has a planted history in `checker.test.ts`; those of groups are in `group-oracle.ts`.
+ * `docs/internals/simulator.md`; each has a planted history in `checker.test.ts`; `anomalies.ts` lists them.
  */
 import { invariant } from '../../base/invariant.ts'
 import { virtualEpochMs } from '../fakes/clock.ts'
-import { type GroupAnomalyKind, GroupOracle } from './group-oracle.ts'
+import type { AnomalyKind, Surroundings } from './anomalies.ts'
+import { GroupOracle } from './group-oracle.ts'
 import { type HistoryEvent, isDefinite, type PartitionKey } from './history.ts'
 import { PartitionOracle, type Reading } from './partition-oracle.ts'
-
-export const anomalyKinds = [
-  'ack after failed sync',
-  'acknowledged but not readable',
-  'duplicate',
-  'false corruption',
-  'garbled read',
-  'hole',
-  'inconsistent offsets',
-  'invented',
-  'lost write',
-  'early deletion',
-  'offset regress',
-  'out of order',
-  'read above the high watermark',
-  'refused write is visible',
-  'unjustified error',
-  'unjustified refusal',
-  'wrong answer by time',
-  'wrong range',
-  'zombie write',
-] as const
-export type AnomalyKind = (typeof anomalyKinds)[number] | GroupAnomalyKind
 
 export interface Anomaly {
   readonly kind: AnomalyKind | (string & {})
   readonly text: string
   readonly atMs: number
-}
-
-/** The world as far as all partitions share it. */
-export interface Surroundings {
-  /** The latest that any wall clock has shown. */
-  maxWallMs: number
-  rotten: boolean
-  /** The node said so: the end of a partition may be lost, as long as nothing else is put in its place. */
-  damageReported: boolean
-  syncFailed: boolean
-  report(kind: AnomalyKind, text: string): void
 }
 
 /** Bound of what one history reports: the first ones tell the story. */

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type GroupAnomalyKind, groupAnomalyKinds } from './anomalies.ts'
 import { check } from './checker.ts'
 import type { CommittedNumber } from './group-history.ts'
-import { type GroupAnomalyKind, groupAnomalyKinds } from './group-oracle.ts'
 import type { HistoryEvent } from './history.ts'
 
 type Draft = HistoryEvent extends infer E ? (E extends unknown ? Omit<E, 'atMs'> : never) : never

@@ -1,18 +1,7 @@
 /** What may and must be true of the offsets of all groups, given everything that their clients asked and were told so far. */
 import { invariant } from '../../base/invariant.ts'
-import type { Surroundings } from './checker.ts'
+import type { Surroundings } from './anomalies.ts'
 import { type CommittedNumber, type GroupHappening, refusesCommit } from './group-history.ts'
-
-export const groupAnomalyKinds = [
-  'assigned twice',
-  'commit went back',
-  'deleted offset is back',
-  'invented commit',
-  'lost commit',
-  'refused commit is visible',
-  'zombie commit',
-] as const
-export type GroupAnomalyKind = (typeof groupAnomalyKinds)[number]
 
 /** After these a deletion may have been carried out. */
 const undecided: ReadonlySet<string> = new Set(['COORDINATOR_NOT_AVAILABLE', 'NOT_COORDINATOR', 'UNKNOWN_SERVER_ERROR'])

@@ -4,27 +4,11 @@
  * known when the request was made.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { StoredBatch } from './batches.ts'
+import type { PartitionRules, StoredBatch } from './batches.ts'
 import type { GroupHappening } from './group-history.ts'
 
 /** `topicId-index`: a topic made again is another one. */
 export type PartitionKey = string
-
-export interface PartitionRules {
-  /** Acknowledged before the sync: a power loss may take the newest records. */
-  readonly relaxed: boolean
-  readonly stampsAppendTime: boolean
-  /** -1 for no limit. */
-  readonly retentionMs: number
-  readonly retentionBytes: number
-  /** How every batch is stored, whatever its producer chose; left out where batches stay as they come. */
-  readonly codec?: Codec
-  /** Every record must have a key. */
-  readonly compacts?: boolean
-}
-
-/** Those that come with Node. */
-export type Codec = 'none' | 'gzip' | 'zstd'
 
 /** What a producer wants stored; several attempts may carry it. */
 export interface SentBatch {

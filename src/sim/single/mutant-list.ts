@@ -2,22 +2,9 @@
  * The planted bugs. Each is something that a careful engineer could get wrong, or that somebody did (docs/internals/found-bugs.md); the
  * number of seeds is a bound that leaves room, not the usual number, which is one or two.
  */
-import type { Fault, Operation } from '../fakes/disk.ts'
+import type { Fault } from '../fakes/disk.ts'
+import type { Edit, Mutant } from './mutant.ts'
 import { transactionMutants } from './transaction-mutants.ts'
-
-export interface Mutant {
-  readonly name: string
-  /** The scenario in which it must be found, and within how many seeds. */
-  readonly scenario: string
-  readonly seedsMax: number
-  readonly bug: { readonly disk: (operation: Operation) => Fault | null } | { readonly edits: readonly Edit[] }
-}
-
-export interface Edit {
-  readonly file: string
-  readonly find: string
-  readonly replace: string
-}
 
 const lie: Fault = { lie: true }
 

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { invariant } from '../../base/invariant.ts'
 import type { Fault, Operation } from '../fakes/disk.ts'
-import type { Edit, Mutant } from './mutant-list.ts'
+import type { Edit, Mutant } from './mutant.ts'
 import type { RunReport, Scenario } from './simulation.ts'
 
 /** What a copy of this folder offers. */

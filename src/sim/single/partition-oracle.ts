@@ -1,9 +1,9 @@
 /** What may and must be true of one partition, given everything that was asked of it and answered so far. */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { StoredBatch } from './batches.ts'
-import type { Surroundings } from './checker.ts'
-import type { FoundOffset, HistoryEvent, Marks, PartitionKey, PartitionRules, SentBatch } from './history.ts'
+import type { Surroundings } from './anomalies.ts'
+import type { PartitionRules, StoredBatch } from './batches.ts'
+import type { FoundOffset, HistoryEvent, Marks, PartitionKey, SentBatch } from './history.ts'
 
 /** What was known when a read was made; its answer may not fall behind that. */
 export interface Reading {

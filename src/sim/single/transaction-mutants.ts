@@ -1,5 +1,5 @@
 /** Planted bugs of transactions; the others are in `mutant-list.ts`. */
-import type { Mutant } from './mutant-list.ts'
+import type { Mutant } from './mutant.ts'
 
 export const transactionMutants: readonly Mutant[] = [
   {

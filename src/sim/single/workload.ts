@@ -10,8 +10,8 @@ import { ropeFrom } from '../../base/rope.ts'
 import type { Acks, FoundRecord, PartitionStore, ReadOutcome, Topic } from '../../engine/api/storage.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
-import { fingerprint, makeBatch, readBatches, type StoredBatch } from './batches.ts'
-import type { FoundOffset, Marks, PartitionKey, PartitionRules, SentBatch } from './history.ts'
+import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
+import type { FoundOffset, Marks, PartitionKey, SentBatch } from './history.ts'
 import { inFull, type Process, type World } from './world.ts'
 
 export interface Partition {

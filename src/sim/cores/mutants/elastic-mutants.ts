@@ -1,5 +1,5 @@
 /** Planted bugs in the choice of voters and in the balancer. */
-import type { Edit } from '../../single/mutant-list.ts'
+import type { Edit } from '../../single/mutant.ts'
 
 function planted(scenario: string, name: string, file: string, find: string, replace: string) {
   const edits: readonly Edit[] = [{ file: `src/${file}`, find, replace }]

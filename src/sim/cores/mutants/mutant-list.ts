@@ -5,19 +5,11 @@
  * `seed` found it when the list was last gone through, and is tried first; `seedsMax` leaves room for the seeds to come to mean
  * other runs as the cores move on.
  */
-import type { Edit } from '../../single/mutant-list.ts'
-import { voterAndBalanceMutants } from './elastic-mutants.ts'
-import { roleMutants } from './role-mutants.ts'
 
-export interface ClusterMutant {
-  readonly name: string
-  /** Where it is looked for. */
-  readonly scenario: string
-  readonly seed: number
-  readonly seedsMax: number
-  /** Null: those of the planted bug of the search that has this name. */
-  readonly edits: readonly Edit[] | null
-}
+import type { Edit } from '../../single/mutant.ts'
+import { voterAndBalanceMutants } from './elastic-mutants.ts'
+import type { ClusterMutant } from './mutant.ts'
+import { roleMutants } from './role-mutants.ts'
 
 const seedsMax = 100
 

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { invariant } from '../../../base/invariant.ts'
 import { searchMutants } from '../../search/mutants.ts'
-import type { Edit } from '../../single/mutant-list.ts'
+import type { Edit } from '../../single/mutant.ts'
 import { copyMutated } from '../../single/mutants.ts'
-import type { ClusterMutant } from './mutant-list.ts'
+import type { ClusterMutant } from './mutant.ts'
 
 export interface Found {
   readonly seed: number

@@ -1,6 +1,6 @@
 /** Planted bugs of the cache copy that a broker without the storage role keeps. */
-import type { Edit } from '../../single/mutant-list.ts'
-import type { ClusterMutant } from './mutant-list.ts'
+import type { Edit } from '../../single/mutant.ts'
+import type { ClusterMutant } from './mutant.ts'
 
 const chain = (file: string, find: string, replace: string): Edit => ({ file: `src/chain/${file}`, find, replace })
 

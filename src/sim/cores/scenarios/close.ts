@@ -3,8 +3,9 @@
  * short, so that many of them fit into a minute; planted bugs (../mutant-list.ts) are looked for here.
  */
 import type { Prng } from '../../../base/prng.ts'
+import type { Conditions } from '../conditions.ts'
 import type { Troubles } from '../nemesis.ts'
-import type { ClusterScenario, Conditions } from '../run.ts'
+import type { ClusterScenario } from '../run.ts'
 
 export const close: ClusterScenario = {
   name: 'close',

@@ -3,7 +3,8 @@
  * stories of half-connected members. Elections without end are what PreVote and CheckQuorum are there against.
  */
 import type { Prng } from '../../../base/prng.ts'
-import type { ClusterScenario, Conditions } from '../run.ts'
+import type { Conditions } from '../conditions.ts'
+import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
 
 const elections: ClusterScenario = {

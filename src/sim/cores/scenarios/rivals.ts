@@ -1,6 +1,7 @@
 /** Writers that live, and recoveries of their segments all the same, several at a time, over a network that reorders. */
 import type { Prng } from '../../../base/prng.ts'
-import type { ClusterScenario, Conditions } from '../run.ts'
+import type { Conditions } from '../conditions.ts'
+import type { ClusterScenario } from '../run.ts'
 import { story } from './stage.ts'
 
 const rivals: ClusterScenario = {

@@ -6,7 +6,7 @@ import type { Prng } from '../../../base/prng.ts'
 import type { ChainSettings } from '../../../chain/settings.ts'
 import type { RaftSettings } from '../../../raft/events.ts'
 import type { ClientOptions } from '../clients.ts'
-import type { Conditions } from '../run.ts'
+import type { Conditions } from '../conditions.ts'
 import type { ClusterTuning } from '../tuning.ts'
 
 export interface Staging {

@@ -1,5 +1,5 @@
 /** Planted bugs of stored topics. */
-import type { Edit } from '../../single/mutant-list.ts'
+import type { Edit } from '../../single/mutant.ts'
 
 const writer = 'src/engine/diskless/journal-writer.ts'
 const gatherer = 'src/engine/diskless/gatherer.ts'

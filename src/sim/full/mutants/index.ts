@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { invariant } from '../../../base/invariant.ts'
 import type { Found } from '../../cores/mutants/mutants.ts'
-import type { Edit } from '../../single/mutant-list.ts'
+import type { Edit } from '../../single/mutant.ts'
 import { copyMutated } from '../../single/mutants.ts'
 import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
@@ -13,21 +13,12 @@ import { idlePartitionMutants } from './idle-partitions.ts'
 import { joinMutants } from './joins.ts'
 import { lateRequestMutants } from './late-requests.ts'
 import { leavingMutants } from './leaving.ts'
+import type { NodesMutant } from './mutant.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
 import { statelessMutants } from './stateless.ts'
 import { zoneMutants } from './zones.ts'
-
-export interface NodesMutant {
-  readonly name: string
-  /** The scenario in which it must be found, and within how many seeds. */
-  readonly scenario: string
-  readonly seedsMax: number
-  /** The kinds of anomaly by which it must be found. Left out for any. */
-  readonly kinds?: readonly string[]
-  readonly edits: readonly Edit[]
-}
 
 const falseHealth = ['healthy, and no node may be lost']
 const ownClock: Edit = {

@@ -1,5 +1,5 @@
 /** Planted bugs of joins and addresses. */
-import type { NodesMutant } from './index.ts'
+import type { NodesMutant } from './mutant.ts'
 
 export const joinMutants: readonly NodesMutant[] = [
   {

@@ -1,5 +1,5 @@
 /** Planted bugs of disks that have lost state, that rejoin, or that hang. */
-import type { NodesMutant } from './index.ts'
+import type { NodesMutant } from './mutant.ts'
 
 const takeBack = 'src/engine/recovery/take-back.ts'
 
