@@ -68,6 +68,9 @@ const impurities: Readonly<Record<string, RegExp>> = {
 /** A file longer than this has more than one subject. */
 const linesMax = 700
 
+/** In these folders classes refer to each other, so no move of a type ends their cycles. Only there may an import of a type close a cycle. */
+const typeCycleFolders: ReadonlySet<string> = new Set(['src/log', 'src/cluster', 'src/sim/cores', 'src/sim/full'])
+
 const filesMax = 35
 /** One file for each Kafka API, twice; and the log, whose files all work on the same few objects. */
 const largeFolders: ReadonlySet<string> = new Set(['src/broker/handlers', 'src/wire/messages', 'src/log'])
@@ -150,7 +153,7 @@ describe('the code base', () => {
     )
   })
 
-  it('has no cycle of imports', () => {
+  it('has no cycle of imports, types included', () => {
     assertNone(
       'These files import each other in a cycle; what they share belongs in a file of its own:',
       cycles(shipped).map(cycle => cycle.join(' → ')),
@@ -300,6 +303,15 @@ describe('the scanner of these tests', () => {
     assert.equal(cycles([source('src/a.ts', 'b.ts'), source('src/b.ts', 'a.ts')]).length, 1)
   })
 
+  it('finds cycles through types, except in the folders that may have them', () => {
+    const pair = (folder: string) => [
+      parseSource(`${folder}/a.ts`, "import './b.ts'"),
+      parseSource(`${folder}/b.ts`, "import type { A } from './a.ts'"),
+    ]
+    assert.equal(cycles(pair('src/broker')).length, 1)
+    assert.deepEqual(cycles(pair('src/log')), [])
+  })
+
   it('finds cycles between a folder and its child, through types and different files', () => {
     const down = parseSource('src/a/one.ts', "import './b/two.ts'\nimport './four.ts'")
     const up = parseSource('src/a/b/three.ts', "import type { T } from '../four.ts'")
@@ -308,16 +320,12 @@ describe('the scanner of these tests', () => {
   })
 })
 
-/** Cycles among imports that exist at run time; an erased import of a type binds nothing. */
 function cycles(files: readonly Source[]): string[][] {
-  return cyclesIn(
-    new Map(
-      files.map(source => [
-        source.path,
-        source.imports.filter(entry => !entry.isTypeOnly).flatMap(entry => targetOf(source, entry) ?? []),
-      ]),
-    ),
-  )
+  const targetsOf = (source: Source) =>
+    source.imports
+      .filter(entry => !entry.isTypeOnly || !typeCycleFolders.has(dirname(source.path)))
+      .flatMap(entry => targetOf(source, entry) ?? [])
+  return cyclesIn(new Map(files.map(source => [source.path, targetsOf(source)])))
 }
 
 function folderCycles(files: readonly Source[]): string[][] {

@@ -6,8 +6,17 @@
  *     SyncGroup   reads the result
  */
 
-import { type Assignment, assignmentOf, eachPartition, has, hold } from '../heartbeat/assignment.ts'
-import { joinEpoch, type Member } from '../heartbeat/protocol.ts'
+import type { ConsumerGroupConfig } from '../../../config/group-configs.ts'
+import {
+  type Assignment,
+  assignmentOf,
+  eachPartition,
+  type HeldAssignment,
+  has,
+  hold,
+} from '../heartbeat/assignment.ts'
+import type { HeartbeatGroup } from '../heartbeat/group.ts'
+import { joinEpoch, type Member, type Protocol } from '../heartbeat/protocol.ts'
 import type { AssignedTopic } from '../model/assignment.ts'
 import { encodeConsumerAssignment } from '../model/assignment.ts'
 import {
@@ -29,16 +38,26 @@ import type {
 } from '../model/requests.ts'
 import { type ClassicSubscription, encodeSubscription, readAssignment, readSubscription } from './classic-formats.ts'
 import type { ConsumerDetails } from './member.ts'
-import type { ConsumerGroup } from './protocol.ts'
-import type { Topics } from './subscriptions.ts'
+import type { Subscriptions, Topics } from './subscriptions.ts'
+
+/** What classic members need of `ConsumerProtocol`, which creates them. */
+interface GroupProtocol extends Protocol<ConsumerDetails> {
+  readonly subscriptions: Subscriptions
+  settings(): ConsumerGroupConfig
+  named(
+    assignment: Assignment | HeldAssignment,
+  ): { readonly topicName: string; readonly partitions: readonly number[] }[]
+}
+
+type Group = HeartbeatGroup<ConsumerDetails, GroupProtocol>
 
 const protocolType = 'consumer'
 
 export class ClassicConsumers implements ClassicMembers {
-  readonly #group: () => ConsumerGroup
+  readonly #group: () => Group
   readonly #topics: Topics
 
-  constructor(group: () => ConsumerGroup, topics: Topics) {
+  constructor(group: () => Group, topics: Topics) {
     this.#group = group
     this.#topics = topics
   }
