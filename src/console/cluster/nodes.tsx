@@ -58,14 +58,14 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
       <Disk disk={facts?.disk} label={isStateless ? 'Cache disk' : 'Disk'} />
       <Facts
         facts={[
-          ['Address', <Text value={doors.kafka ?? '–'} />],
-          ...(isAlone || !doors.http
+          ['Address', <Text value={doors['kafka'] ?? '–'} />],
+          ...(isAlone || !doors['http']
             ? []
             : [
                 [
                   'Console',
-                  <a href={consoleAt(doors.http)}>
-                    <Text value={doors.http} />
+                  <a href={consoleAt(doors['http'])}>
+                    <Text value={doors['http']} />
                   </a>,
                 ] as const,
               ]),

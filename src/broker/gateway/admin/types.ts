@@ -1,232 +1,270 @@
 /** What `/api/v1` says of topics, groups and queues, and the changes that it takes. Null always means that a figure is not known. */
+import {
+  array,
+  boolean,
+  integer,
+  named,
+  nextPage,
+  nullable,
+  number,
+  type ObjectOf,
+  object,
+  oneOf,
+  string,
+  type TypeOf,
+} from '../../../base/json-schema.ts'
 
-export interface Lag {
-  /** Records that a group has not committed, without those deleted from the log's start; of a queue, its unfinished jobs. */
-  readonly lag: number | null
-  /** The age of the oldest of them. */
-  readonly lagSeconds: number | null
+const count = (description?: string) => nullable(integer(description))
+const total = integer('How many entries match, on all pages.')
+export type GroupKind = TypeOf<typeof groupType>
+const groupType = oneOf(['classic', 'consumer', 'share', 'streams'])
+
+export type Lag = ObjectOf<typeof lag>
+const lag = {
+  lag: count(
+    'Records after the committed offsets and the start of the log; of a queue, its unfinished jobs. Null if not known.',
+  ),
+  lagSeconds: nullable(number('The age of the oldest of them.')),
 }
 
-export type GroupKind = 'classic' | 'consumer' | 'share' | 'streams'
-
-export interface GroupLag extends Lag {
-  readonly id: string
-  readonly type: GroupKind
-  readonly state: string
-  /** Null if the coordinator did not respond in time. `topics` is empty then. */
-  readonly members: number | null
-  readonly topics: readonly (Lag & { readonly topic: string })[]
-  /** Null unless the group is a queue. */
-  readonly jobs: JobCounts | null
+export type TopicSize = ObjectOf<typeof topicSize>
+const topicSize = {
+  name: string(),
+  id: string(),
+  internal: boolean(),
+  partitions: integer(),
+  replicationFactor: integer(),
+  compacted: boolean(),
+  diskless: boolean(),
+  tiered: boolean(),
+  records: count('The number of offsets. Null while a partition is unavailable.'),
+  bytes: count('Of one replica, on disks or in the object store.'),
+  unavailable: integer('Partitions whose leader is missing or did not respond.'),
 }
 
-export interface GroupSummaries {
-  readonly groups: readonly (GroupLag & { readonly topicCount: number })[]
-  /** How many match the filter, on all pages. */
-  readonly total: number
-  /** False if groups may be missing, because a coordinator did not respond. */
-  readonly complete: boolean
+export type TopicSummary = ObjectOf<typeof topicFields>
+const topicFields = {
+  ...topicSize,
+  recordsInPerSecond: nullable(number()),
+  bytesInPerSecond: nullable(number()),
+  bytesOutPerSecond: nullable(number()),
+  lastWriteMs: count(),
+  groups: array(object({ id: string(), ...lag }), "The three with the most lag. The topic's lag is that of the first."),
+  groupCount: integer(),
+  ...lag,
 }
+const groupsComplete = boolean('False if groups may be missing, because a coordinator did not respond.')
 
-export interface TopicSize {
-  readonly name: string
-  readonly id: string
-  readonly internal: boolean
-  readonly partitions: number
-  readonly replicationFactor: number
-  readonly compacted: boolean
-  readonly diskless: boolean
-  readonly tiered: boolean
-  readonly records: number | null
-  /** Of one replica, on disks or in the object store. */
-  readonly bytes: number | null
-  /** Partitions whose leader is missing or did not respond. */
-  readonly unavailable: number
-}
+export type TopicSummaries = TypeOf<typeof topicSummaries>
+export const topicSummaries = object({
+  topics: array(named('TopicSummary', object(topicFields))),
+  total,
+  groupsComplete,
+  mayCreate: boolean(),
+  hasStore: boolean('Whether the cluster has an object store.'),
+})
 
-export interface TopicSummary extends TopicSize, Lag {
-  readonly recordsInPerSecond: number | null
-  readonly bytesInPerSecond: number | null
-  readonly bytesOutPerSecond: number | null
-  readonly lastWriteMs: number | null
-  /** The first few, by lag. The topic's own lag is that of the first. */
-  readonly groups: readonly (Lag & { readonly id: string })[]
-  readonly groupCount: number
-}
-
-export interface TopicSummaries {
-  readonly topics: readonly TopicSummary[]
-  /** How many match the filter, on all pages. */
-  readonly total: number
-  /** False if groups may be missing from the rows. */
-  readonly groupsComplete: boolean
-  readonly mayCreate: boolean
-  /** Whether the cluster has an object store, which diskless topics need. */
-  readonly hasStore: boolean
-}
-
-export interface TopicDetails extends TopicSummary {
-  readonly groupsComplete: boolean
+export type TopicDetails = TypeOf<typeof topicDetails>
+export const topicDetails = object({
+  ...topicFields,
+  groupsComplete,
   /** What the caller's ACLs allow. */
-  readonly may: Readonly<Record<'produce' | 'addPartitions' | 'delete', boolean>>
+  may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
   /** False for a topic that is only compacted, and for internal ones. */
-  readonly trimmable: boolean
-}
+  trimmable: boolean(),
+})
 
-export interface PartitionSummary {
-  readonly partition: number
-  readonly leader: number | null
-  readonly replicas: readonly number[]
-  readonly inSyncReplicas: readonly number[]
-  readonly start: number | null
-  readonly end: number | null
-  readonly bytes: number | null
-}
+export type PartitionSummaries = TypeOf<typeof partitionSummaries>
+export type PartitionSummary = PartitionSummaries['partitions'][number]
+export const partitionSummaries = object({
+  partitions: array(
+    object({
+      partition: integer(),
+      leader: count(),
+      replicas: array(integer()),
+      inSyncReplicas: array(integer()),
+      start: count('Null if the leader did not respond, like end and bytes.'),
+      end: count(),
+      bytes: count(),
+    }),
+  ),
+  replicationFactor: count('Null for a diskless topic.'),
+  total,
+})
 
-export interface PartitionSummaries {
-  readonly partitions: readonly PartitionSummary[]
-  /** Null for a diskless topic. */
-  readonly replicationFactor: number | null
-  readonly total: number
-}
-
-export interface ShownConfig {
-  readonly name: string
-  readonly value: string | null
-  /** `cluster` and `node` are dynamic broker configs; `broker` is what the node was started with. */
-  readonly source: 'topic' | 'node' | 'cluster' | 'broker' | 'default'
-  /** The value that holds while the topic has none of its own. */
-  readonly inherited: string | null
-  readonly type: 'boolean' | 'short' | 'int' | 'long' | 'double' | 'string' | 'list'
-  /** The allowed values, or of a list the allowed items. Null if there is no such list. */
-  readonly oneOf: readonly string[] | null
-  readonly readOnly: boolean
-  readonly help: string
-}
-
-export interface TopicConfigs {
-  readonly id: string
-  readonly configs: readonly ShownConfig[]
-  /** Whether the caller's ACLs allow changes. */
-  readonly editable: boolean
-}
+export type TopicConfigs = TypeOf<typeof topicConfigs>
+export type ShownConfig = TopicConfigs['configs'][number]
+export const topicConfigs = object({
+  editable: boolean('Whether the client may change them.'),
+  id: string(),
+  configs: array(
+    object({
+      name: string(),
+      value: nullable(string()),
+      source: oneOf(
+        ['topic', 'node', 'cluster', 'broker', 'default'],
+        'node and cluster are dynamic broker configs; broker is what the node was started with.',
+      ),
+      inherited: nullable(string('The value that holds while the topic has none of its own.')),
+      type: oneOf(['boolean', 'short', 'int', 'long', 'double', 'string', 'list']),
+      oneOf: nullable(array(string(), 'The allowed values, or of a list the allowed items.')),
+      readOnly: boolean(),
+      help: string(),
+    }),
+  ),
+})
 
 /** Both are the topic's own value, and null where it has none. The change is refused unless `from` is still true. */
-export interface ConfigChange {
-  readonly name: string
-  readonly from: string | null
-  readonly to: string | null
-}
+export type ConfigChange = TypeOf<typeof configChange>
+export const configChange = object({
+  name: string(),
+  from: nullable(string("The topic's own value as the client saw it; null if it had none.")),
+  to: nullable(string('Null resets the config.')),
+})
 
 export type Target =
   | { readonly to: 'earliest' | 'latest' }
   /** A time in ms since 1970, an offset, or a number of records. */
   | { readonly to: 'time' | 'offset' | 'shift'; readonly value: number }
 
+export const range = { start: integer(), end: integer() }
+
 /** The records of a partition below `before` are to be deleted. */
-export interface Cut {
-  readonly partition: number
-  readonly before: number
-}
+export type Cut = ObjectOf<typeof cut>
+export const cut = { partition: integer(), before: integer('Records below this offset are deleted.') }
 
-export interface TrimPreview {
-  readonly id: string
-  readonly partitions: readonly (Cut & { readonly start: number; readonly end: number })[]
-}
+export type TrimPreview = TypeOf<typeof trimPreview>
+export const trimPreview = object({ id: string(), partitions: array(object({ ...cut, ...range })) })
 
-export interface Move {
-  readonly topic: string
-  readonly topicId: string
-  readonly partition: number
+export type Move = ObjectOf<typeof move>
+export const move = {
+  topic: string(),
+  topicId: string(),
+  partition: integer(),
   /** Null where the group has no position. The move is refused unless this is still true. */
-  readonly from: number | null
-  readonly to: number
+  from: count('Null where the group has no position.'),
+  to: integer(),
 }
 
-export interface ResetPreview {
-  readonly moves: readonly (Move & { readonly start: number; readonly end: number })[]
-  /** A reset is refused unless this is 0. */
-  readonly members: number
-}
+export type ResetPreview = TypeOf<typeof resetPreview>
+export const resetPreview = object({
+  moves: array(object({ ...move, ...range })),
+  members: integer('A reset is refused unless this is 0.'),
+})
 
-export interface JobCounts {
-  readonly ready: number | null
-  readonly locked: number | null
-  readonly delayed: number | null
-  readonly blocked: number | null
-  readonly dead: number | null
-  readonly expired: number | null
-  readonly deadLettersWaiting: number | null
-}
+export type JobCounts = NonNullable<TypeOf<typeof jobs>>
+const jobs = nullable(
+  named(
+    'JobCounts',
+    object({
+      ready: count(),
+      locked: count(),
+      delayed: count(),
+      blocked: count(),
+      dead: count(),
+      expired: count(),
+      deadLettersWaiting: count(),
+    }),
+  ),
+)
 
-export interface Position extends Lag {
-  readonly partition: number
-  readonly start: number | null
-  readonly end: number | null
-  /** The committed offset; of a queue, the lowest unfinished one. Null where there is none, or it is not known. */
-  readonly offset: number | null
-  /** Null unless the group is a queue. */
-  readonly jobs: JobCounts | null
-}
+export type GroupSummaries = TypeOf<typeof groupSummaries>
+export type GroupLag = Omit<GroupSummaries['groups'][number], 'topicCount'>
+export const groupSummaries = object({
+  groups: array(
+    object({
+      id: string(),
+      type: groupType,
+      state: string(),
+      /** Null if the coordinator did not respond in time. `topics` is empty then. */
+      members: count('Null if the coordinator did not respond in time.'),
+      topics: array(object({ topic: string(), ...lag }), 'The three with the most lag.'),
+      topicCount: integer(),
+      /** Null unless the group is a queue. */
+      jobs,
+      ...lag,
+    }),
+  ),
+  total,
+  complete: groupsComplete,
+})
 
-export interface TopicPositions extends Lag {
-  readonly topic: string
-  readonly positions: readonly Position[]
-  readonly jobs: JobCounts | null
-  /** Why counts are missing, or why dead letters cannot be written. */
-  readonly problem: string | null
-}
+export type Position = TypeOf<typeof position>
+const position = object({
+  partition: integer(),
+  start: count(),
+  end: count(),
+  offset: count('The committed offset; of a queue, the lowest unfinished one.'),
+  jobs,
+  ...lag,
+})
 
-export interface Member {
-  readonly id: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  /** Null for a protocol other than that of consumers. */
-  readonly assignment: readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null
-}
+export type Member = TypeOf<typeof groupMembers>[number]
+export const groupMembers = array(
+  object({
+    id: string(),
+    instanceId: nullable(string()),
+    clientId: string(),
+    clientHost: string(),
+    /** Null for a protocol other than that of consumers. */
+    assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
+  }),
+)
 
-export interface GroupDetails extends Lag {
-  readonly id: string
-  readonly type: GroupKind
-  readonly state: string
-  readonly protocol: string
-  readonly members: readonly Member[]
-  readonly topics: readonly TopicPositions[]
-  readonly jobs: JobCounts | null
-  /** Positions that there was no room for. */
-  readonly leftOut: number
-  readonly deadLetterTopic: string | null
+export type GroupDetails = TypeOf<typeof groupDetails>
+export type TopicPositions = GroupDetails['topics'][number]
+export const groupDetails = object({
+  id: string(),
+  type: groupType,
+  state: string(),
+  protocol: string(),
+  members: groupMembers,
+  topics: array(
+    object({
+      topic: string(),
+      positions: array(position),
+      jobs,
+      /** Why counts are missing, or why dead letters cannot be written. */
+      problem: nullable(string()),
+      ...lag,
+    }),
+  ),
+  jobs,
+  leftOut: integer('Positions after the first 10,000.'),
+  deadLetterTopic: nullable(string()),
   /** What the caller's ACLs allow. `read` is needed to reset the group, and to retry dead jobs. */
-  readonly may: Readonly<Record<'read' | 'delete', boolean>>
-}
+  may: object({ read: boolean(), delete: boolean() }),
+  ...lag,
+})
 
 /** The first bytes of a key or value: as text, or as hex digits if they are not UTF-8. */
-export interface Excerpt {
-  readonly text: string
-  readonly encoding: 'utf8' | 'hex'
-  /** Of the whole. */
-  readonly bytes: number
-  readonly truncated: boolean
-}
+export type Excerpt = NonNullable<TypeOf<typeof excerpt>>
+const excerpt = nullable(
+  named(
+    'Excerpt',
+    object({ text: string(), encoding: oneOf(['utf8', 'hex']), bytes: integer('Of the whole.'), truncated: boolean() }),
+    'The first 512 bytes.',
+  ),
+)
 
-export interface DeadJob {
-  /** Where the job itself is. */
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly diedAtMs: number
-  readonly deliveries: number | null
-  readonly reason: string
-  readonly key: Excerpt | null
-  readonly value: Excerpt | null
-  /** Where its letter is in the dead-letter topic. */
-  readonly letter: { readonly partition: number; readonly offset: number }
-}
-
-export interface DeadJobs {
-  readonly deadLetterTopic: string
-  readonly jobs: readonly DeadJob[]
-  /** What to give as `after` for more; null at the end. A page may be empty and still have one. */
-  readonly next: string | null
-}
+export type DeadJobs = TypeOf<typeof deadJobs>
+export type DeadJob = DeadJobs['jobs'][number]
+export const deadJobs = object({
+  deadLetterTopic: string(),
+  jobs: array(
+    object({
+      /** Where the job itself is. */
+      topic: string(),
+      partition: integer(),
+      offset: integer(),
+      diedAtMs: number(),
+      deliveries: count(),
+      reason: string(),
+      key: excerpt,
+      value: excerpt,
+      /** Where its letter is in the dead-letter topic. */
+      letter: object({ partition: integer(), offset: integer() }),
+    }),
+  ),
+  next: nextPage,
+})

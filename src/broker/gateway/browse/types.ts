@@ -1,26 +1,75 @@
 /** The responses of the routes that read records. Without imports of Node, because the console's screens use them too. */
-import type { RecordPreview, UnreadableBatch } from '../../../io/record-scan.ts'
+import {
+  array,
+  boolean,
+  either,
+  integer,
+  named,
+  nullable,
+  type ObjectOf,
+  object,
+  oneOf,
+  type Schema,
+  string,
+  type TypeOf,
+} from '../../../base/json-schema.ts'
+import { type BytesPreview, type RecordPreview, searchFields } from '../../../io/record-scan.ts'
 
+const size = { bytes: integer('The whole length.'), cut: boolean('Only the beginning is here.') }
+const preview: Schema<BytesPreview | null> = nullable(
+  named(
+    'BytesPreview',
+    either(object({ text: string(), ...size }), object({ base64: string(), ...size })),
+    'A key or a value: `text` if it is UTF-8, else `base64`.',
+  ),
+)
+export const transaction = oneOf(
+  ['committed', 'aborted', 'open', 'unknown'],
+  '`unknown` behind an open transaction, if the marker is more than 1 MiB ahead.',
+)
+
+/** The search worker defines the type, and the compiler checks the schema against it. */
 export type PageRecord = RecordPreview & { readonly partition: number }
-export type PageGap = UnreadableBatch & { readonly partition: number }
+export const record: Schema<PageRecord> = named(
+  'RecordPreview',
+  object({
+    partition: integer(),
+    offset: integer(),
+    timestampMs: integer('-1 if the producer set none.'),
+    key: preview,
+    value: preview,
+    headers: array(object({ key: string(), value: preview })),
+    headersLeftOut: integer(),
+    transaction: nullable(transaction),
+    compression: string("The codec of the record's batch."),
+    match: nullable(object({ field: oneOf(searchFields), before: string(), text: string(), after: string() })),
+  }),
+)
 
-export interface RecordsPage {
+export type PageGap = ObjectOf<typeof unreadable>
+export const unreadable = {
+  partition: integer(),
+  offset: integer(),
+  end: integer(),
+  timestampMs: integer(),
+  problem: string(),
+}
+
+export type PageSide = TypeOf<typeof side>
+const side = named(
+  'PageSide',
+  object({ cursor: string(), offsets: integer('How many offsets lie beyond the cursor.') }),
+)
+
+export type RecordsPage = TypeOf<typeof page>
+export const page = object({
   /** In the order that was asked for. Within a partition that is the order of offsets; partitions are merged by time. */
-  readonly records: readonly PageRecord[]
-  /** The batches in this page's range that cannot be decoded. */
-  readonly unreadable: readonly PageGap[]
+  records: array(record),
+  unreadable: array(object(unreadable), 'Batches that cannot be decoded; `end` is exclusive.'),
   /** Partitions that could not be read. The cursors stay where they were in these. */
-  readonly unavailable: readonly { readonly partition: number; readonly message: string }[]
-  readonly older: PageSide
-  readonly newer: PageSide
-  /** No available partition has more in the order that was asked for. A page may be short or empty before that. */
-  readonly done: boolean
-  /** The records that were compared with the filter. */
-  readonly scanned: number
-}
-
-export interface PageSide {
-  readonly cursor: string
-  /** How many offsets lie beyond the cursor. Not every offset has a record. */
-  readonly offsets: number
-}
+  unavailable: array(object({ partition: integer(), message: string() }), 'Partitions that could not be read.'),
+  older: side,
+  newer: side,
+  done: boolean('No available partition has more in this order. Until then a page may be short or empty.'),
+  scanned: integer('The records that were compared with the filter.'),
+})

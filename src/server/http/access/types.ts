@@ -1,80 +1,91 @@
-/** The JSON of sessions, users and ACLs. The console imports this file, so it imports nothing. */
+/** The JSON of sessions, users and ACLs. The console imports the types, so this file imports nothing that needs Node. */
+import {
+  array,
+  boolean,
+  integer,
+  named,
+  nextPage,
+  nullable,
+  object,
+  oneOf,
+  string,
+  type TypeOf,
+} from '../../../base/json-schema.ts'
+import { writtenOperations } from '../../../security/written-rule.ts'
 
-export interface Permission {
-  readonly allowed: boolean
-  /** Why not, and what would allow it. */
-  readonly reason: string | null
+export type Permission = TypeOf<typeof permission>
+export const permission = named(
+  'Permission',
+  object({ allowed: boolean(), reason: nullable(string('Why not, and what would allow it.')) }),
+  "What the node's settings allow this client. ACLs apply besides.",
+)
+
+export type SessionInfo = TypeOf<typeof sessionInfo>
+export const sessionInfo = object({
+  user: nullable(string('Null where the node has no users, and before a login.')),
+  authentication: oneOf(
+    ['none', 'required', 'session', 'certificate', 'header'],
+    '`none`: the node asks for none. `required`: the client has yet to log in.',
+  ),
+  methods: array(oneOf(['password', 'token']), 'How a client can log in on this connection.'),
+  expiresAtMs: nullable(integer('When the session ends at the latest.')),
+  changes: permission,
+  records: permission,
+})
+
+export type NewSession = TypeOf<typeof newSession>
+export const newSession = object({
+  session: string('A secret. Send it to this node as `Authorization: Session …`.'),
+  expiresAtMs: integer(),
+})
+
+export type UserList = TypeOf<typeof userList>
+export type UserRow = UserList['users'][number]
+export const userList = object({
+  users: array(object({ name: string(), superUser: boolean(), mechanisms: array(string()) })),
+  next: nextPage,
+})
+
+export const operation = named('AclOperation', oneOf(writtenOperations))
+export type AclResourceType = TypeOf<typeof resourceType>
+export const resourceType = named(
+  'AclResourceType',
+  oneOf(['topic', 'group', 'cluster', 'transactional-id', 'delegation-token', 'user']),
+)
+export const principal = string('As in `User:alice` or `User:*`. In a request, a name without a colon is a user.')
+export const aclHead = {
+  principal,
+  operation,
+  resourceType,
+  resourceName: string('The literal name `*` matches all names. The cluster is `kafka-cluster`.'),
 }
-
-export interface SessionInfo {
-  /** Null where the node has no users, and before a login. */
-  readonly user: string | null
-  /** `none`: the node asks for none. `required`: the client has yet to log in. */
-  readonly authentication: 'none' | 'required' | 'session' | 'certificate' | 'header'
-  /** How a client can log in on this connection. A password needs TLS or loopback. */
-  readonly methods: readonly ('password' | 'token')[]
-  readonly expiresAtMs: number | null
-  /** What the node's settings allow this client. ACLs apply besides. */
-  readonly changes: Permission
-  readonly records: Permission
+export const aclRest = {
+  permission: oneOf(['allow', 'deny']),
+  patternType: oneOf(['literal', 'prefixed']),
+  host: string('An IP address, or `*`.'),
 }
+export type AclRow = TypeOf<typeof acl>
+export const acl = named('Acl', object({ ...aclHead, ...aclRest }))
 
-export interface NewSession {
-  readonly session: string
-  readonly expiresAtMs: number
-}
+export type AclList = TypeOf<typeof aclList>
+export const aclList = object({
+  enforced: boolean('False while there is no user and no authorizer.'),
+  openWithoutAcls: boolean('The value of `allow.everyone.if.no.acl.found`.'),
+  acls: array(acl),
+  total: integer('The number on all pages.'),
+  next: nextPage,
+})
 
-export interface UserRow {
-  readonly name: string
-  readonly superUser: boolean
-  readonly mechanisms: readonly string[]
-}
-
-export interface UserList {
-  readonly users: readonly UserRow[]
-  readonly next: string | null
-}
-
-export const aclResourceTypes = ['topic', 'group', 'cluster', 'transactional-id', 'delegation-token', 'user'] as const
-export type AclResourceType = (typeof aclResourceTypes)[number]
-
-export interface AclRow {
-  readonly principal: string
-  readonly permission: 'allow' | 'deny'
-  readonly operation: string
-  readonly resourceType: AclResourceType
-  readonly patternType: 'literal' | 'prefixed'
-  readonly resourceName: string
-  readonly host: string
-}
-
-export interface AclList {
-  /** False while there is no user and no authorizer: every client may do everything. */
-  readonly enforced: boolean
-  /** `allow.everyone.if.no.acl.found` */
-  readonly openWithoutAcls: boolean
-  readonly acls: readonly AclRow[]
-  /** Of all pages. */
-  readonly total: number
-  readonly next: string | null
-}
-
-export const decisionReasons = [
-  'not-enforced',
-  'super-user',
-  'acl',
-  'no-matching-acl',
-  'resource-without-acls',
-] as const
-
-export interface AclDecision {
-  readonly allowed: boolean
-  readonly reason: (typeof decisionReasons)[number]
+export type AclDecision = TypeOf<typeof decision>
+export const decision = object({
+  allowed: boolean(),
+  reason: oneOf(['not-enforced', 'super-user', 'acl', 'no-matching-acl', 'resource-without-acls']),
   /** The one that decides, if the reason is `acl`. */
-  readonly acl: AclRow | null
-}
+  acl: nullable(acl),
+})
 
-export interface AclPreview {
+export type AclPreview = TypeOf<typeof preview>
+export const preview = object({
   /** The operations on the cluster that the client has now and would lose. Without `alter` it cannot undo the change. */
-  readonly lost: readonly ('describe' | 'alter')[]
-}
+  lost: array(oneOf(['describe', 'alter'])),
+})

@@ -6,9 +6,7 @@ import type { Topic } from '../../../engine/api/storage.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import { breathe, type Seen } from '../subject.ts'
-import type { StoreCost } from './types.ts'
-
-export const costliestMax = 10
+import { costliestMax, type StoreCost } from './types.ts'
 
 type RequestRates = Record<keyof Load['requestsPerSecond'], number>
 

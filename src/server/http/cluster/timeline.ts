@@ -7,10 +7,7 @@ import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../read-route.ts'
 import type { Seen } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
-import type { Timeline, TimelineEvent } from './types.ts'
-
-/** Of each kind, so that frequent rolls do not push a failover out. */
-export const eventsOfKindMax = 30
+import { eventsOfKindMax, type Timeline, type TimelineEvent } from './types.ts'
 
 const leaseMsMax = 10_000
 

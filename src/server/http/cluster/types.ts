@@ -1,245 +1,285 @@
-/** The responses of the routes for the overview, the chain and the cluster. The console imports them, so this file imports nothing. */
+/** The responses of the routes for the overview, the chain and the cluster. The console imports the types, so this file imports nothing that needs Node. */
+import {
+  array,
+  boolean,
+  either,
+  integer,
+  map,
+  named,
+  nextPage,
+  nullable,
+  number,
+  object,
+  oneOf,
+  string,
+  type TypeOf,
+} from '../../../base/json-schema.ts'
 
-export interface Rates {
-  readonly recordsIn: number
-  readonly bytesIn: number
-  readonly bytesOut: number
-}
+/** Of each kind, so that frequent rolls do not push a failover out. */
+export const eventsOfKindMax = 30
+export const costliestMax = 10
 
-export interface Finding {
-  readonly code: string
-  readonly message: string
-}
+export type Finding = TypeOf<typeof finding>
+const finding = named('Finding', object({ code: string('docs/http.md lists the codes.'), message: string() }))
+const findings = array(finding)
 
-export type HealthStatus = 'healthy' | 'degraded' | 'failing'
+export type Rates = TypeOf<typeof rates>
+const rates = named(
+  'Rates',
+  object({ recordsIn: number(), bytesIn: number(), bytesOut: number() }),
+  'Per second, over the last 10 to 20 seconds.',
+)
 
-export interface PartitionCounts {
-  readonly total: number
-  readonly underReplicated: number
-  readonly withoutLeader: number
-  readonly tooFewInSync: number
-}
+export type HealthStatus = TypeOf<typeof healthStatus>
+const healthStatus = oneOf(['healthy', 'degraded', 'failing'])
+const nodeState = oneOf(['active', 'draining', 'lost'])
 
-export interface Health {
-  readonly status: HealthStatus
-  /** `topics`: the caller may not describe the cluster, and this is about the caller's topics alone. */
-  readonly scope: 'cluster' | 'topics'
-  readonly problems: readonly Finding[]
-  readonly notes: readonly Finding[]
-  readonly nodes: { readonly total: number; readonly up: number } | null
-  /** Internal topics are not counted in these two. */
-  readonly topics: number
-  readonly partitions: number
-}
+export type Health = TypeOf<typeof health>
+export const health = object({
+  status: healthStatus,
+  scope: oneOf(['cluster', 'topics'], 'Without DESCRIBE on the cluster, the report covers only the caller’s topics.'),
+  problems: findings,
+  notes: findings,
+  nodes: nullable(object({ total: integer(), up: integer() })),
+  topics: integer('Without internal topics.'),
+  partitions: integer('Of those topics.'),
+})
 
-export type Series = readonly (number | null)[]
+export type Series = TypeOf<ReturnType<typeof series>>
+const series = (what: string) => array(nullable(number()), `${what}; null where it is not known.`)
 
-export interface History {
-  readonly fromMs: number
-  readonly stepMs: number
-  readonly recordsIn: Series
-  readonly bytesIn: Series
-  readonly bytesOut: Series
-  readonly lag: Series
-  readonly missing: readonly { readonly node: number; readonly fromMs: number; readonly toMs: number }[]
-  readonly current: Rates | null
-}
+export type History = TypeOf<typeof history>
+export const history = object({
+  fromMs: integer('The start of the first step.'),
+  stepMs: integer(),
+  recordsIn: series('Records produced per second'),
+  bytesIn: series('Bytes produced per second'),
+  bytesOut: series('Bytes fetched per second'),
+  lag: series('Records that consumer groups have not committed yet'),
+  missing: array(
+    object({ node: integer(), fromMs: integer(), toMs: integer() }),
+    'Times whose values lack the part of a node.',
+  ),
+  current: nullable(rates),
+})
 
-export interface ClientListener {
-  readonly name: string
-  /** Null: any name of this machine. */
-  readonly host: string | null
-  readonly port: number
-  readonly tls: boolean
-  readonly clientCertificate: boolean
-  /** Empty where clients do not use SASL. */
-  readonly mechanisms: readonly string[]
-}
+export type Listeners = TypeOf<typeof listeners>
+export type ClientListener = Listeners['listeners'][number]
+export const listeners = object({
+  command: string('`bin/tidelog` for a checkout, else `tidelog`.'),
+  createsTopics: boolean('Whether a producer’s first record creates its topic.'),
+  listeners: array(
+    object({
+      name: string(),
+      host: nullable(string('Null if the listener accepts every name of its machine.')),
+      port: integer(),
+      tls: boolean(),
+      clientCertificate: boolean('Whether a client must present one.'),
+      mechanisms: array(string(), 'Empty if clients do not use SASL.'),
+    }),
+  ),
+  otherNodes: array(
+    object({ id: integer(), http: string() }),
+    'Their HTTP addresses. Empty without DESCRIBE on the cluster.',
+  ),
+})
 
-export interface Listeners {
-  /** How to call the command line of this installation. */
-  readonly command: string
-  readonly createsTopics: boolean
-  readonly listeners: readonly ClientListener[]
-  /** With their HTTP addresses. Empty for a caller who may not describe the cluster. */
-  readonly otherNodes: readonly { readonly id: number; readonly http: string }[]
-}
+export type ChainSegment = TypeOf<typeof segment>
+const segment = object({
+  id: integer(),
+  base: integer(),
+  end: nullable(integer('Null until the segment is sealed.')),
+  bytes: nullable(integer('Null if the writer does not respond and this node has no replica.')),
+  state: oneOf(['open', 'sealing', 'sealed', 'deleting']),
+  writer: integer(),
+  epoch: integer(),
+  createdAtMs: integer(),
+  sealReason: nullable(string()),
+  place: oneOf(['disk', 'both', 'store']),
+  replicas: array(integer(), 'The nodes that have it; of a sealed segment, all of it.'),
+})
 
-export interface ChainSegment {
-  readonly id: number
-  readonly base: number
-  readonly end: number | null
-  /** Null for an unsealed segment whose size this node cannot find out. */
-  readonly bytes: number | null
-  readonly state: 'open' | 'sealing' | 'sealed' | 'deleting'
-  readonly writer: number
-  readonly epoch: number
-  readonly createdAtMs: number
-  readonly sealReason: string | null
-  readonly place: 'disk' | 'both' | 'store'
-  readonly replicas: readonly number[]
-}
+export type Chain = TypeOf<typeof chain>
+export type ChainNode = Chain['nodes'][number]
+export type ChainPartition = Chain['partitions'][number]
+export const chain = object({
+  nodes: array(
+    object({
+      id: integer(),
+      up: boolean(),
+      state: nodeState,
+      writes: integer('How many of the selected partitions it writes.'),
+    }),
+  ),
+  total: integer('The selected partitions on all pages.'),
+  partitions: array(
+    object({
+      topic: string(),
+      partition: integer(),
+      leader: nullable(integer()),
+      start: integer(),
+      end: nullable(integer('Null if no leader has responded.')),
+      replicationFactor: integer(),
+      inSyncReplicas: array(integer()),
+      older: object({ segments: integer(), bytes: integer() }),
+      segments: array(segment, 'The newest ones, oldest first. `older` sums up the others.'),
+    }),
+  ),
+  skipped: integer('The partitions on earlier pages.'),
+  previous: nullable(string('The `after` of the previous page. Null on the first page.')),
+  next: nextPage,
+})
 
-export interface ChainPartition {
-  readonly topic: string
-  readonly partition: number
-  readonly leader: number | null
-  readonly start: number
-  readonly end: number | null
-  readonly replicationFactor: number
-  readonly inSyncReplicas: readonly number[]
-  readonly older: { readonly segments: number; readonly bytes: number }
-  readonly segments: readonly ChainSegment[]
-}
+export type Timeline = TypeOf<typeof timeline>
+export type TimelineEvent = Timeline['events'][number]
+export const timeline = object({
+  events: array(
+    either(
+      object({
+        kind: oneOf([
+          'joined',
+          'started',
+          'down',
+          'controller',
+          'draining',
+          'undrained',
+          'lost',
+          'removed',
+          'returned',
+        ]),
+        atMs: integer(),
+        node: integer(),
+      }),
+      object({
+        kind: oneOf(['failover', 'recovery', 'handover', 'replicas', 'roll']),
+        atMs: integer(),
+        from: nullable(integer('The writer of the sealed segments.')),
+        to: array(integer(), 'The writers of the next segments.'),
+        segments: integer(),
+        topics: array(string(), 'The first three.'),
+        topicCount: integer(),
+      }),
+    ),
+    `The newest first, and at most ${eventsOfKindMax} of each kind.`,
+  ),
+})
 
-export type NodeState = 'active' | 'draining' | 'lost'
+export type Nodes = TypeOf<typeof nodes>
+export type NodeFacts = NonNullable<Nodes['nodes'][number]['facts']>
+export const nodes = object({
+  stateless: boolean(),
+  nodes: array(
+    object({
+      id: integer(),
+      facts: nullable(
+        object({
+          version: string(),
+          uptimeSeconds: integer(),
+          memoryBytes: integer(),
+          disk: object({ totalBytes: number(), freeBytes: number(), storedBytes: integer(), full: boolean() }),
+          rates,
+        }),
+      ),
+    }),
+    '`facts` is null for a node that does not respond, or runs release c701309.',
+  ),
+})
 
-export interface ChainNode {
-  readonly id: number
-  readonly up: boolean
-  readonly state: NodeState
-  /** Of the selected partitions, on all pages. */
-  readonly writes: number
-}
+const requests = object({ count: number(), dollars: number() })
 
-export interface Chain {
-  readonly nodes: readonly ChainNode[]
-  readonly total: number
-  /** Of those, on the pages before this one. */
-  readonly skipped: number
-  readonly partitions: readonly ChainPartition[]
-  /** The `after` of the previous page; empty for the first page. */
-  readonly previous: string | null
-  readonly next: string | null
-}
+export type StoreCost = TypeOf<typeof storeCost>
+export const storeCost = object({
+  cost: nullable(
+    object({
+      measuredSeconds: integer(
+        'Requests are projected from each node’s count of the last 15 minutes at most. This is the shortest of those times.',
+      ),
+      uncountedNodes: array(integer()),
+      dollars: number(),
+      storage: object({ bytes: integer(), dollars: number() }),
+      put: requests,
+      get: requests,
+      list: requests,
+      topics: array(
+        object({ name: string(), bytes: integer(), dollars: number() }),
+        `The ${costliestMax} that cost most.`,
+      ),
+    }),
+  ),
+})
 
-export interface NodeEvent {
-  readonly kind:
-    | 'joined'
-    | 'started'
-    | 'returned'
-    | 'down'
-    | 'controller'
-    | 'draining'
-    | 'undrained'
-    | 'lost'
-    | 'removed'
-  readonly atMs: number
-  readonly node: number
-}
+export type DrainPreview = TypeOf<typeof drainPreview>
+export const drainPreview = object({ refusal: nullable(string('Why a drain would be refused now.')) })
 
-export interface SealEvent {
-  readonly kind: 'failover' | 'recovery' | 'handover' | 'replicas' | 'roll'
-  readonly atMs: number
-  readonly from: number | null
-  readonly to: readonly number[]
-  readonly segments: number
-  /** The first three of `topicCount`. */
-  readonly topics: readonly string[]
-  readonly topicCount: number
-}
+export type DrainChange = TypeOf<typeof drainChange>
+export const drainChange = object({ node: integer(), state: string(), changed: boolean() })
 
-export type TimelineEvent = NodeEvent | SealEvent
+export const doors = map(nullable(string()), 'The address of each listener, or null if it is disabled.')
 
-export interface Timeline {
-  readonly events: readonly TimelineEvent[]
-}
+const tolerance = object({ nodes: integer(), machines: integer(), racks: nullable(integer()) })
 
-export interface NodeFacts {
-  readonly version: string
-  readonly uptimeSeconds: number
-  readonly memoryBytes: number
-  readonly disk: {
-    readonly totalBytes: number
-    readonly freeBytes: number
-    readonly storedBytes: number
-    readonly full: boolean
-  }
-  readonly rates: Rates
-}
-
-export interface Nodes {
-  readonly stateless: boolean
-  readonly nodes: readonly { readonly id: number; readonly facts: NodeFacts | null }[]
-}
-
-interface Priced {
-  readonly dollars: number
-}
-
-export interface StoreCost {
-  /** Null without an object store. */
-  readonly cost: {
-    /** The shortest time over which a node has counted its requests. */
-    readonly measuredSeconds: number
-    readonly uncountedNodes: readonly number[]
-    readonly dollars: number
-    readonly storage: Priced & { readonly bytes: number }
-    readonly put: Priced & { readonly count: number }
-    readonly get: Priced & { readonly count: number }
-    readonly list: Priced & { readonly count: number }
-    readonly topics: readonly (Priced & { readonly name: string; readonly bytes: number })[]
-  } | null
-}
-
-export interface DrainPreview {
-  /** Why a drain would be refused now. */
-  readonly refusal: string | null
-}
-
-export interface DrainChange {
-  readonly node: number
-  readonly state: string
-  readonly changed: boolean
-}
-
-/** As much of `/api/v1/cluster` as the console reads. */
-export interface Cluster {
-  readonly clusterId: string
-  readonly status: HealthStatus
-  readonly controller: number | null
-  readonly node: number
-  readonly nodes: readonly ClusterNode[]
-  readonly partitions: PartitionCounts
-  readonly missingBytes: number
-  readonly problems: readonly Finding[]
-  readonly notes: readonly Finding[]
-  readonly drains: readonly Drain[]
-  readonly affected: readonly AffectedPartition[]
-}
-
-export interface ClusterNode {
-  readonly id: number
-  readonly up: boolean
-  readonly state: NodeState
-  readonly controller: boolean
-  readonly voter: boolean
-  readonly rack: string | null
-  readonly roles: readonly string[]
-  readonly doors: { readonly kafka?: string | null; readonly http?: string | null }
-  readonly leads: number
-  readonly copies: number
-  readonly behind: number
-  readonly behindBytes: number
-}
-
-export interface Drain {
-  readonly node: number
-  readonly state: 'draining' | 'lost'
-  readonly leads: number
-  readonly openSegments: number
-  readonly segmentsToCopy: number
-  readonly bytesToCopy: number
-  readonly obstacles: readonly (Finding & { readonly topics: readonly string[] })[]
-  readonly removable: boolean
-}
-
-export interface AffectedPartition {
-  readonly topic: string
-  readonly partition: number
-  readonly leader: number | null
-  readonly replicas: readonly number[]
-  readonly inSyncReplicas: readonly number[]
-  readonly missingBytes: number
-  readonly why: string
-}
+export type Cluster = TypeOf<typeof cluster>
+export type ClusterNode = Cluster['nodes'][number]
+export type Drain = Cluster['drains'][number]
+export type AffectedPartition = Cluster['affected'][number]
+export const cluster = object({
+  clusterId: string(),
+  status: healthStatus,
+  controller: nullable(integer()),
+  node: integer('The responding node.'),
+  nodes: array(
+    object({
+      id: integer(),
+      up: boolean(),
+      state: nodeState,
+      controller: boolean(),
+      voter: boolean(),
+      rack: nullable(string()),
+      roles: array(oneOf(['broker', 'storage'])),
+      doors,
+      leads: integer(),
+      copies: integer(),
+      behind: integer(),
+      behindBytes: integer(),
+      load: nullable(object({ bytesInPerSecond: number(), bytesOutPerSecond: number() })),
+    }),
+  ),
+  partitions: object({
+    total: integer(),
+    underReplicated: integer(),
+    withoutLeader: integer(),
+    tooFewInSync: integer(),
+  }),
+  missingBytes: integer(),
+  survives: object({ metadata: tolerance, records: nullable(tolerance) }),
+  problems: findings,
+  notes: findings,
+  drains: array(
+    object({
+      node: integer(),
+      state: nodeState,
+      leads: integer(),
+      openSegments: integer(),
+      segmentsToCopy: integer(),
+      bytesToCopy: integer(),
+      bytesInStore: integer(),
+      obstacles: array(object({ code: string(), message: string(), topics: array(string()) })),
+      removable: boolean(),
+    }),
+  ),
+  moves: array(object({ topic: string(), partition: integer(), from: integer(), to: integer() })),
+  lost: array(
+    object({ topic: string(), partition: integer(), start: integer(), end: nullable(integer()), bytes: integer() }),
+  ),
+  affected: array(
+    object({
+      topic: string(),
+      partition: integer(),
+      leader: nullable(integer()),
+      replicas: array(integer()),
+      inSyncReplicas: array(integer()),
+      missingBytes: integer(),
+      why: string(),
+    }),
+  ),
+})

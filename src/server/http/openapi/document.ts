@@ -1,9 +1,9 @@
 /** Assembles the OpenAPI 3.1 document from the subjects' descriptions of their routes. */
 import { isDeepStrictEqual } from 'node:util'
 import { invariant } from '../../../base/invariant.ts'
+import { named, object, oneOf, type Schema, string } from '../../../base/json-schema.ts'
 import { problemStatus } from '../problem.ts'
 import type { Operation, Operations } from './operation.ts'
-import { named, object, oneOf, type Schema, string } from './schema.ts'
 
 const problemFields = {
   code: named('ProblemCode', oneOf(Object.keys(problemStatus)), 'For programs. Later releases may add codes.'),

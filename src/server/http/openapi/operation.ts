@@ -1,7 +1,7 @@
 /** How a subject describes its routes for the OpenAPI file, and the schemas that several subjects share. */
-import type { Member } from '../../../broker/gateway/admin/types.ts'
+
+import { either, integer, named, nullable, object, type Schema, string } from '../../../base/json-schema.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
-import { array, either, integer, named, nullable, object, type Schema, string } from './schema.ts'
 
 export interface Operation {
   /** The name that generated clients give it, as in `listTopics`. */
@@ -33,25 +33,8 @@ export const pageQuery: { readonly limit: Schema<number>; readonly after: Schema
   after: string('The `next` of the previous page.'),
 }
 
-export const nextPage = nullable(string('Pass it as `after` to get the next page. Null on the last page.'))
-
 export const bytes: Schema<JsonBytes> = named(
   'Bytes',
   either(nullable(string()), object({ base64: string() })),
   'A string for valid UTF-8, base64 for other bytes, or null.',
-)
-
-export const finding: Schema<{ readonly code: string; readonly message: string }> = named(
-  'Finding',
-  object({ code: string('docs/http.md lists the codes.'), message: string() }),
-)
-
-export const groupMembers: Schema<readonly Member[]> = array(
-  object({
-    id: string(),
-    instanceId: nullable(string()),
-    clientId: string(),
-    clientHost: string(),
-    assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
-  }),
 )

@@ -1,72 +1,10 @@
 /** The routes of `routes.ts` for the OpenAPI file. */
-import type { PageRecord, RecordsPage } from '../../../broker/gateway/browse/types.ts'
-import { type BytesPreview, exportFormats, searchFields } from '../../../io/record-scan.ts'
+import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
+import * as schemas from '../../../broker/gateway/browse/types.ts'
+import { exportFormats, searchFields } from '../../../io/record-scan.ts'
 import type { Operation, Operations } from '../openapi/operation.ts'
-import {
-  array,
-  boolean,
-  either,
-  integer,
-  named,
-  nullable,
-  object,
-  oneOf,
-  type Schema,
-  string,
-} from '../openapi/schema.ts'
 import { searchCharsMax } from './query.ts'
 import { pageLimit, recordPreviewBytes } from './routes.ts'
-
-const size = { bytes: integer('The whole length.'), cut: boolean('Only the beginning is here.') }
-const preview: Schema<BytesPreview | null> = nullable(
-  named(
-    'BytesPreview',
-    either(object({ text: string(), ...size }), object({ base64: string(), ...size })),
-    'A key or a value: `text` if it is UTF-8, else `base64`.',
-  ),
-)
-const transaction = oneOf(
-  ['committed', 'aborted', 'open', 'unknown'],
-  '`unknown` behind an open transaction, if the marker is more than 1 MiB ahead.',
-)
-
-const record: Schema<PageRecord> = named(
-  'RecordPreview',
-  object({
-    partition: integer(),
-    offset: integer(),
-    timestampMs: integer('-1 if the producer set none.'),
-    key: preview,
-    value: preview,
-    headers: array(object({ key: string(), value: preview })),
-    headersLeftOut: integer(),
-    transaction: nullable(transaction),
-    compression: string("The codec of the record's batch."),
-    match: nullable(object({ field: oneOf(searchFields), before: string(), text: string(), after: string() })),
-  }),
-)
-
-const unreadable = {
-  partition: integer(),
-  offset: integer(),
-  end: integer(),
-  timestampMs: integer(),
-  problem: string(),
-}
-const side = named(
-  'PageSide',
-  object({ cursor: string(), offsets: integer('How many offsets lie beyond the cursor.') }),
-)
-
-const page: Schema<RecordsPage> = object({
-  records: array(record),
-  unreadable: array(object(unreadable), 'Batches that cannot be decoded; `end` is exclusive.'),
-  unavailable: array(object({ partition: integer(), message: string() }), 'Partitions that could not be read.'),
-  older: side,
-  newer: side,
-  done: boolean('No available partition has more in this order. Until then a page may be short or empty.'),
-  scanned: integer('The records that were compared with the filter.'),
-})
 
 const selection = {
   partitions: string('Numbers and ranges, as in `0,2,5-9`. All by default.'),
@@ -89,8 +27,8 @@ const line = object(
     keyBase64: string(),
     ...value,
     headers: array(object({ key: string() }, value)),
-    transaction,
-    end: unreadable.end,
+    transaction: schemas.transaction,
+    end: schemas.unreadable.end,
     problem: string('The line stands for a batch that cannot be decoded.'),
   },
 )
@@ -111,7 +49,7 @@ export const recordOperations: Operations = {
     summary: 'Read or search a page of records',
     description: `${needs} A request scans for about a quarter of a second; continue with a cursor until \`done\`.`,
     query: { ...selection, limit: { ...integer(), minimum: 1, maximum: pageLimit.max, default: pageLimit.byDefault } },
-    response: page,
+    response: schemas.page,
   },
   'GET /api/v1/topics/:name/export': {
     id: 'exportRecords',
@@ -124,7 +62,7 @@ export const recordOperations: Operations = {
     id: 'describeRecord',
     summary: 'Read one record',
     description: `${needs} The value is cut after ${recordPreviewBytes / 1024} KiB.`,
-    response: record,
+    response: schemas.record,
   },
   [`${oneRecord}/key`]: download('downloadRecordKey', 'key'),
   [`${oneRecord}/value`]: download('downloadRecordValue', 'value'),

@@ -1,6 +1,4 @@
 /** The OpenAPI description of the routes that a node has without the console: health, metrics, topics, groups, nodes and queues. */
-import { acknowledgementTypes } from '../../../broker/queues/api.ts'
-import { bytes, finding, groupMembers, nextPage, type Operations, pageQuery } from '../openapi/operation.ts'
 import {
   anything,
   array,
@@ -9,13 +7,18 @@ import {
   integer,
   map,
   named,
+  nextPage,
   nullable,
   number,
   object,
   oneOf,
   string,
   tuple,
-} from '../openapi/schema.ts'
+} from '../../../base/json-schema.ts'
+import { groupMembers } from '../../../broker/gateway/admin/types.ts'
+import { acknowledgementTypes } from '../../../broker/queues/api.ts'
+import { cluster, doors } from '../cluster/types.ts'
+import { bytes, type Operations, pageQuery } from '../openapi/operation.ts'
 
 const nodeIds = array(integer())
 const unknownCount = nullable(integer())
@@ -38,8 +41,6 @@ const groupHead = {
   state: string("Kafka's group state."),
   protocolType: string(),
 }
-const doors = map(nullable(string()), 'The address of each listener, or null if it is disabled.')
-
 const segment = object({
   id: integer(),
   base: integer(),
@@ -130,70 +131,6 @@ const node = object({
     hitBytes: integer(),
     missBytes: integer(),
   }),
-})
-
-const nodeState = oneOf(['active', 'draining', 'lost'])
-
-const tolerance = object({ nodes: integer(), machines: integer(), racks: nullable(integer()) })
-
-const cluster = object({
-  clusterId: string(),
-  status: oneOf(['healthy', 'degraded', 'failing']),
-  controller: nullable(integer()),
-  node: integer('The responding node.'),
-  nodes: array(
-    object({
-      id: integer(),
-      up: boolean(),
-      state: nodeState,
-      controller: boolean(),
-      voter: boolean(),
-      rack: nullable(string()),
-      roles: array(oneOf(['broker', 'storage'])),
-      doors,
-      leads: integer(),
-      copies: integer(),
-      behind: integer(),
-      behindBytes: integer(),
-      load: nullable(object({ bytesInPerSecond: number(), bytesOutPerSecond: number() })),
-    }),
-  ),
-  partitions: object({
-    total: integer(),
-    underReplicated: integer(),
-    withoutLeader: integer(),
-    tooFewInSync: integer(),
-  }),
-  missingBytes: integer(),
-  survives: object({ metadata: tolerance, records: nullable(tolerance) }),
-  problems: array(finding),
-  notes: array(finding),
-  drains: array(
-    object({
-      node: integer(),
-      state: nodeState,
-      leads: integer(),
-      openSegments: integer(),
-      segmentsToCopy: integer(),
-      bytesToCopy: integer(),
-      bytesInStore: integer(),
-      obstacles: array(object({ code: string(), message: string(), topics: array(string()) })),
-      removable: boolean(),
-    }),
-  ),
-  moves: array(object({ topic: string(), partition: integer(), from: integer(), to: integer() })),
-  lost: array(object({ topic: string(), partition: integer(), start: integer(), end: unknownCount, bytes: integer() })),
-  affected: array(
-    object({
-      topic: string(),
-      partition: integer(),
-      leader: nullable(integer()),
-      replicas: nodeIds,
-      inSyncReplicas: nodeIds,
-      missingBytes: integer(),
-      why: string(),
-    }),
-  ),
 })
 
 const healthCheck = (id: string, summary: string) => ({

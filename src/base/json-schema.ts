@@ -1,6 +1,6 @@
 /**
- * Builds the JSON Schemas of the OpenAPI description. Each carries the type that it describes, so that the compiler can hold it against
- * the type of the response: `const topic: Schema<TopicRow> = object({ … })` fails if a field is missing or has another type.
+ * Builds the JSON Schemas of the HTTP API. Each carries the type that it describes, so a response is declared once: the OpenAPI file gets
+ * the schema, and the broker and the console get `TypeOf<typeof schema>`.
  */
 
 /** No schema has the field `~type`: it exists only for the compiler. */
@@ -53,7 +53,9 @@ export function map<T>(values: Schema<T>, description?: string): Schema<Readonly
   return leaf<Readonly<Record<string, T>>>({ type: 'object', additionalProperties: values })(description)
 }
 
-type ObjectOf<Always, Sometimes> = { readonly [K in keyof Always]: TypeOf<Always[K]> } & {
+export type ObjectOf<Always, Sometimes = Record<never, Schema>> = {
+  readonly [K in keyof Always]: TypeOf<Always[K]>
+} & {
   readonly [K in keyof Sometimes]?: TypeOf<Sometimes[K]>
 }
 
@@ -70,3 +72,5 @@ export function object<Always extends Fields, Sometimes extends Fields = Record<
 export function named<T>(title: string, schema: Schema<T>, description?: string): Schema<T> {
   return { title, ...(description !== undefined && { description }), ...schema }
 }
+
+export const nextPage = nullable(string('Pass it as `after` to get the next page. Null on the last page.'))
