@@ -1,5 +1,5 @@
 /**
- * docs/openapi.json is written from the descriptions beside the routes: `REWRITE=1 node --test test/openapi.test.ts`.
+ * docs/openapi.json is written from the route table: `REWRITE=1 node --test test/openapi.test.ts`.
  * test/console/every-route.test.ts holds real responses against it.
  */
 import assert from 'node:assert/strict'
@@ -8,31 +8,35 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { problemStatus } from '../src/server/http/problem.ts'
-import { readPaths, writes } from '../src/server/http/routes/all.ts'
-import { openApi } from '../src/server/http/routes/described.ts'
+import { loadRoutes, openApi } from '../src/server/http/routes/all.ts'
+import { RouteTable } from '../src/server/http/routes/table.ts'
 import { healthPaths } from '../src/server/http/server.ts'
-import { queueRoutes } from '../src/server/http/writes/queue-routes.ts'
 import { describedOperations } from './support/openapi.ts'
 import { root } from './support/source.ts'
 
 const file = join(root, 'docs/openapi.json')
 
 describe('the OpenAPI file', () => {
-  it('is what the broker serves', () => {
-    const text = `${JSON.stringify(openApi, null, 1)}\n`
+  it('is what the broker serves', async () => {
+    const text = `${JSON.stringify(await openApi(), null, 1)}\n`
     if (process.env['REWRITE']) writeFileSync(file, text)
     assert.ok(readFileSync(file, 'utf8') === text, 'run REWRITE=1 node --test test/openapi.test.ts')
   })
 
-  it('has every route, and no other', () => {
-    const reads = ['/', '/metrics', ...healthPaths, ...readPaths].map(path => `GET ${path}`)
-    const routes = [...reads, ...Object.keys({ ...queueRoutes, ...writes })]
+  it('has every route, and no other', async () => {
+    const router = await new RouteTable(true).load()
+    const routes = Object.keys(await loadRoutes(true)).filter(key => {
+      const [method = '', path = ''] = key.split(' ')
+      if (method !== 'GET') return router.writesAt(path).get(method)?.key === key
+      return healthPaths.has(path) !== router.hasReadAt(path)
+    })
+    for (const path of healthPaths) assert.ok(routes.includes(`GET ${path}`), path)
     assert.deepEqual([...describedOperations.keys()].sort(), routes.map(key => key.replace(/:(\w+)/g, '{$1}')).sort())
   })
 
   it('is valid OpenAPI 3.1, with a name of its own for each operation', async () => {
     const validator = new Validator()
-    assert.deepEqual(await validator.validate(JSON.parse(JSON.stringify(openApi))), { valid: true })
+    assert.deepEqual(await validator.validate(JSON.parse(JSON.stringify(await openApi()))), { valid: true })
     assert.equal(validator.version, '3.1')
     const ids = [...describedOperations.values()].map(({ operationId }) => operationId)
     assert.deepEqual(

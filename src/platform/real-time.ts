@@ -71,21 +71,3 @@ export async function pause(delayMs: number): Promise<void> {
   await new Promise<void>(resolve => startTimeout(delayMs, resolve))
   release()
 }
-
-/**
- * For a library that needs `process.nextTick` and `queueMicrotask` to start. `work` must wait for nothing else: it then begins and ends
- * within one callback of the event loop, and no code of the test can see that its fakes were put aside.
- */
-export async function withRealTicks<T>(work: () => Promise<T>): Promise<T> {
-  if (!isFake(process.nextTick, 'nextTick') && !isFake(globalThis.queueMicrotask, 'queueMicrotask')) return work()
-  await nextTurn()
-  const fakes = { nextTick: process.nextTick, queueMicrotask: globalThis.queueMicrotask }
-  process.nextTick = (task: (...values: unknown[]) => void, ...values: unknown[]) => nextTick(() => task(...values))
-  globalThis.queueMicrotask = queueMicrotask
-  try {
-    return await work()
-  } finally {
-    process.nextTick = fakes.nextTick
-    globalThis.queueMicrotask = fakes.queueMicrotask
-  }
-}

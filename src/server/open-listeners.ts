@@ -2,7 +2,6 @@
 import { asError } from '../base/errors.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { loadInSteps } from '../platform/load-in-steps.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import { isTaken } from '../platform/sockets/bind.ts'
@@ -14,11 +13,10 @@ import { Callers } from './http/callers.ts'
 import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { LoopDelay } from './http/loop-delay.ts'
-import type { ReadRoutes } from './http/read-route.ts'
+import { RouteTable } from './http/routes/table.ts'
 import { HttpServer } from './http/server.ts'
 import { ChangeLog } from './http/writes/change-log.ts'
 import { WriteService } from './http/writes/service.ts'
-import { WriteTable } from './http/writes/table.ts'
 import { recoveryOnly } from './kafka/dispatch.ts'
 import { KafkaDoors } from './kafka/listeners.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
@@ -91,7 +89,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
       port,
       writePolicy: settings.httpWrites,
       consoleMode: settings.console,
-      writePaths: routesFor(settings).table,
+      writePaths: routesFor(settings),
       pages: consolePages(httpLog),
     }),
   )
@@ -206,10 +204,8 @@ interface OpenDoors {
   readonly text: CountedDoor | null
 }
 
-const loadAll = () => import('./http/routes/all.ts')
-const loadBasic = () => import('./http/routes/basic.ts')
-const allRoutes = { load: loadAll, table: new WriteTable(loadAll) }
-const basicRoutes = { load: loadBasic, table: new WriteTable(loadBasic) }
+const allRoutes = new RouteTable(true)
+const basicRoutes = new RouteTable(false)
 
 /** A node whose console is off never loads the console's routes. */
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
@@ -231,7 +227,6 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     clientSettings: () => kafka.clientSettings(settings, authenticator),
     loopDelayMs: loopDelay.ms,
   }
-  const routes = routesFor(settings)
   const callers = new Callers({
     authenticator,
     tls: settings.tls,
@@ -240,7 +235,6 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
   })
   const waits = new Waits()
   const writes = new WriteService({
-    table: routes.table,
     changes: new ChangeLog(log.child({ component: 'changes' }), nodeClock),
     subject,
     waits,
@@ -252,14 +246,13 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend, error, path)),
   })
   opened.defer(() => writes.close(graceMsMax))
-  const build = async ({ pace }: HttpServer, load: () => Promise<{ readonly reads: ReadRoutes }>) => {
-    await loadInSteps('fastify', import.meta.filename)
-    const [{ buildApp }, { reads }] = await Promise.all([import('./http/app.ts'), load()])
+  const build = async ({ pace }: HttpServer, routes: RouteTable) => {
+    const [{ buildApp }, router] = await Promise.all([import('./http/app.ts'), routes.load()])
     const onFault = (error: unknown, path: string) => reportFault(backend, error, path)
-    return buildApp({ subject, reads, waits, callers, pace, onFault })
+    return buildApp({ subject, router, waits, callers, pace, onFault })
   }
-  http?.serve(() => build(http, routes.load), callers, writes)
-  metrics?.serve(() => build(metrics, async () => ({ reads: {} })), callers)
+  http?.serve(() => build(http, routesFor(settings)), callers, writes)
+  metrics?.serve(() => build(metrics, basicRoutes), callers)
   return loopDelay
 }
 

@@ -1,7 +1,7 @@
 /** Holds real responses against the OpenAPI description. Unlike a client, it also refuses fields that are not described. */
 import assert from 'node:assert/strict'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import { openApi } from '../../src/server/http/routes/described.ts'
+import { openApi } from '../../src/server/http/routes/all.ts'
 import { ask, type HttpAnswer } from './http.ts'
 
 type Content = Readonly<Record<string, { readonly schema: object }>>
@@ -14,7 +14,7 @@ export interface DescribedOperation {
   readonly responses: Readonly<Record<string, { readonly content: Content }>>
 }
 
-const closed = JSON.parse(JSON.stringify(openApi), (_, value) =>
+const closed = JSON.parse(JSON.stringify(await openApi()), (_, value) =>
   typeof value?.properties === 'object' && value.type !== undefined ? { additionalProperties: false, ...value } : value,
 ) as { paths: Record<string, Record<string, DescribedOperation>>; components: object }
 

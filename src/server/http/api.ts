@@ -1,6 +1,6 @@
 /** `/api/v1`: topics, groups and the node as JSON, read-only. Shapes are promised in docs/http.md. */
 import { topicIdText } from '../../base/ids.ts'
-import { type AccessRule, accessRules, type OpenRule } from '../../broker/access/api-permissions.ts'
+import { accessRules } from '../../broker/access/api-permissions.ts'
 import type { GroupView } from '../../broker/gateway/group-view.ts'
 import { type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
@@ -11,48 +11,10 @@ import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { loadOf, movesOf } from './balance.ts'
-import { type PageAsk, pageAsked, pageByName, pageByNumber, type Query } from './paging.ts'
+import { pageAsked, pageByName, pageByNumber } from './paging.ts'
 import { HttpProblem } from './problem.ts'
+import type { ReadCall } from './route.ts'
 import { breathe, type Seen } from './subject.ts'
-
-export interface RouteRequest {
-  /** Of those paths that have one. */
-  readonly params: { readonly name: string }
-  readonly query: Query
-}
-
-export type Route = (subject: Seen, request: RouteRequest) => Promise<unknown>
-
-const onlySeen: OpenRule = { open: 'each topic and group is told to who may describe it' }
-
-export const apiRoutes = {
-  '/api/v1/topics': async (subject, { query }) => listTopics(subject, pageAsked(query)),
-  '/api/v1/topics/:name': async (subject, { params, query }) => {
-    const topic = topicOf(subject, params.name)
-    return describeTopic(subject, topic, pageAsked(query))
-  },
-  '/api/v1/topics/:name/segments': async (subject, { params, query }) => {
-    const topic = topicOf(subject, params.name)
-    return describeSegments(subject, topic, pageAsked(query))
-  },
-  '/api/v1/groups': async (subject, { query }) => listGroups(subject, pageAsked(query)),
-  '/api/v1/groups/:name': (subject, { params }) => describeGroup(subject, params.name),
-  '/api/v1/node': describeNode,
-  '/api/v1/cluster': describeCluster,
-} satisfies Readonly<Record<string, Route>>
-
-/** What each path asks before it answers; those below a topic or a group tell nothing of what the caller may not describe. */
-export const routeRules: Readonly<Record<keyof typeof apiRoutes | '/' | '/metrics', AccessRule | OpenRule>> = {
-  '/': { open: 'it says what can be asked' },
-  '/api/v1/topics': onlySeen,
-  '/api/v1/topics/:name': onlySeen,
-  '/api/v1/topics/:name/segments': onlySeen,
-  '/api/v1/groups': onlySeen,
-  '/api/v1/groups/:name': onlySeen,
-  '/api/v1/node': accessRules.describeLogDirs,
-  '/api/v1/cluster': accessRules.describeLogDirs,
-  '/metrics': accessRules.describeLogDirs,
-}
 
 /** Partitions that are looked at without a breath. */
 const stepMax = 500
@@ -62,7 +24,8 @@ const groupBounds = { offsetsMax: 10_000, lookUpsMax: 500 }
 /** A name is compared with so many others to find the one that was meant. */
 const candidatesMax = 500
 
-async function listTopics({ see }: Seen, ask: PageAsk) {
+export async function listTopics({ see }: Seen, { query }: ReadCall) {
+  const ask = pageAsked(query)
   const overview = see()
   const { items, next } = pageByName(overview.topics(), ({ name }) => name, ask)
   const views = (await overview.partitions(items.flatMap(({ partitions }) => partitions))).values()
@@ -86,8 +49,9 @@ async function listTopics({ see }: Seen, ask: PageAsk) {
   return { topics, next }
 }
 
-async function describeTopic({ see }: Seen, topic: Topic, ask: PageAsk) {
-  const { items, next } = pageByNumber(topic.partitions, ask)
+export async function describeTopic({ see }: Seen, { params, query }: ReadCall) {
+  const topic = topicOf(see, params.name)
+  const { items, next } = pageByNumber(topic.partitions, pageAsked(query))
   const overview = see()
   const configs = overview.configsOf(topic)
   return {
@@ -108,8 +72,9 @@ async function describeTopic({ see }: Seen, topic: Topic, ask: PageAsk) {
   }
 }
 
-async function describeSegments({ see }: Seen, topic: Topic, ask: PageAsk) {
-  const { items, next } = pageByNumber(topic.partitions, ask)
+export async function describeSegments({ see }: Seen, { params, query }: ReadCall) {
+  const topic = topicOf(see, params.name)
+  const { items, next } = pageByNumber(topic.partitions, pageAsked(query))
   const partitions = []
   let steps = 0
   for (const partition of await see().partitions(items)) {
@@ -160,7 +125,8 @@ function segmentView(segment: SegmentFacts) {
   }
 }
 
-async function listGroups({ see, engine }: Seen, ask: PageAsk) {
+export async function listGroups({ see, engine }: Seen, { query }: ReadCall) {
+  const ask = pageAsked(query)
   const { isComplete, leaderless, groups } = await see().allGroups()
   if (leaderless.length > 0) {
     const message = `the groups in these partitions of __consumer_offsets have no coordinator: ${leaderless.join(', ')}`
@@ -174,7 +140,8 @@ async function listGroups({ see, engine }: Seen, ask: PageAsk) {
   }
 }
 
-async function describeGroup({ see, engine, queues, gateway }: Seen, groupId: string) {
+export async function describeGroup({ see, engine, queues, gateway }: Seen, { params }: ReadCall) {
+  const groupId = params.name
   const overview = see()
   const { offsetsMax, lookUpsMax } = groupBounds
   const group = await overview.group(groupId, { offsetsMax, lookUps: { left: lookUpsMax } })
@@ -231,7 +198,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
   }
 }
 
-async function describeNode(subject: Seen) {
+export async function describeNode(subject: Seen) {
   const engine = subject.engine()
   const { journal, cache } = engine.figures()
   const topics = engine.topics()
@@ -256,7 +223,7 @@ async function describeNode(subject: Seen) {
     topics: topics.length,
     partitions: sumOf(topics, ({ partitions }) => partitions.length),
     connections: subject.connections(),
-    disk: { path: disk?.path, totalBytes: disk?.totalBytes, freeBytes: disk?.usableBytes, storedBytes },
+    disk: { ...(disk && { path: disk.path, totalBytes: disk.totalBytes, freeBytes: disk.usableBytes }), storedBytes },
     journal: {
       bytes: journal.bytes,
       bytesMax: journal.bytesMax,
@@ -278,7 +245,7 @@ async function describeNode(subject: Seen) {
 /** Partitions that are told of one by one: what is wrong with many is the same mostly. */
 const affectedMax = 100
 
-async function describeCluster({ see, engine, doors }: Seen) {
+export async function describeCluster({ see, engine, doors }: Seen) {
   const [view, ofQueues] = await Promise.all([
     viewCurrentCluster(engine(), () => see().topics(), affectedMax),
     see().queueNotes(),
@@ -309,11 +276,11 @@ async function describeCluster({ see, engine, doors }: Seen) {
       }) => ({
         id: nodeId,
         up: isUp,
-        state: view.drains.find(drain => drain.nodeId === nodeId)?.state ?? 'active',
+        state: view.drains.find(drain => drain.nodeId === nodeId)?.state ?? ('active' as const),
         controller: isController,
         voter: isVoter,
         rack,
-        roles: role === 'both' ? ['broker', 'storage'] : [role],
+        roles: role === 'both' ? (['broker', 'storage'] as const) : [role],
         doors:
           addresses.length === 0 && nodeId === self
             ? doors()
@@ -354,7 +321,7 @@ async function describeCluster({ see, engine, doors }: Seen) {
   }
 }
 
-function topicOf({ see }: Seen, name: string): Topic {
+function topicOf(see: Seen['see'], name: string): Topic {
   const overview = see()
   const topic = overview.topic(name)
   if (topic !== null) return topic

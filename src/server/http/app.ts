@@ -1,24 +1,22 @@
 /**
- * The routes behind health: a fastify app without a socket of its own. It is built when somebody first asks for one of its
- * paths, because loading fastify takes longer than the rest of a start.
+ * Serves the GET and HEAD requests of the route table. It is loaded by the first of them, so that a start does not wait for it.
+ *
+ *     guard (server.ts) → find the route → authenticate → check the ACL → wait for quotas → run the route → compress → respond
  */
-
-import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { type AccessRule, clusterResource, type OpenRule } from '../../broker/access/api-permissions.ts'
 import { sleep } from '../../io/clock.ts'
-import { withRealTicks } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { Waits } from '../net/waits.ts'
 import { headersOf, isFromConsole } from './answer.ts'
-import { apiRoutes, type Route, routeRules } from './api.ts'
 import type { Callers } from './callers.ts'
 import { packed, takesGzip } from './gzip.ts'
 import { MetricsPage } from './metrics-page.ts'
 import type { Pace } from './pace.ts'
-import { HttpProblem, type Problem, problem, problemStatus } from './problem.ts'
-import { type ReadCall, type ReadRoutes, Streamed } from './read-route.ts'
+import { HttpProblem, problem, problemStatus } from './problem.ts'
+import { Encoded, type ReadCall, Streamed } from './route.ts'
+import type { FoundRead, Router } from './router.ts'
 import { Streams } from './streams.ts'
 import { type Subject, seenBy } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
@@ -27,8 +25,7 @@ export type App = (request: IncomingMessage, response: ServerResponse, permissio
 
 export interface AppOptions {
   readonly subject: Subject
-  /** Besides those of `api.ts`. */
-  readonly reads: ReadRoutes
+  readonly router: Router
   /** Stopped when the node stops. */
   readonly waits: Waits
   readonly callers: Callers
@@ -39,105 +36,118 @@ export interface AppOptions {
 }
 
 const quotaWaitMsMax = 5_000
-const pathBytesMax = 16 * 1024
 /** An answer counts for one more request with each so many bytes: that is about what it takes to make them, or only to send. */
 const madeBytes = 64 * 1024
 const sentBytes = 4 * 1024 * 1024
 /** Of answers that their clients have not taken yet, all together. */
 const unsentBytesMax = 64 << 20
 
-export function buildApp(options: AppOptions): Promise<App> {
-  return withRealTicks(() => startFastify(options))
+export function buildApp(options: AppOptions): App {
+  const reads = new ReadService(options)
+  return (request, response, permissions) => void reads.serve(request, response, permissions)
 }
 
-async function startFastify({ subject, reads, waits, callers, pace, onFault }: AppOptions): Promise<App> {
-  const onError = (error: unknown, request: FastifyRequest, reply: FastifyReply) => {
-    const answer = problemOf(error)
-    if (answer.code === 'FAILED') onFault(error, pathOf(request.url))
-    return refuse(reply, answer)
+class ReadService {
+  readonly #options: AppOptions
+  readonly #metrics: MetricsPage
+  readonly #streams = new Streams()
+  readonly #unsent = new UnsentAnswers()
+
+  constructor(options: AppOptions) {
+    this.#options = options
+    this.#metrics = new MetricsPage(options.subject)
   }
-  const app = fastify({
-    logger: false,
-    // There are no plugins to wait for, and its timer could be a test's fake.
-    pluginTimeout: 0,
-    exposeHeadRoutes: true,
-    routerOptions: { maxParamLength: pathBytesMax },
-    frameworkErrors: onError,
-  })
-  const unsent = new UnsentAnswers()
-  app.addHook('onSend', async (request, reply, given) => {
-    reply.headers({ 'cache-control': 'no-store', 'x-content-type-options': 'nosniff', vary: 'accept-encoding' })
-    const payload = await packedFor(request, reply, given)
-    if (payload === null) return given
-    pace.charge(costOf(given))
-    if (!unsent.take(payload.length, reply.raw)) {
-      reply.code(problemStatus[busy.code]).removeHeader('content-encoding').type(jsonType)
-      return `${JSON.stringify(busy)}\n`
+
+  /** Never rejects. */
+  async serve(request: IncomingMessage, response: ServerResponse, permissions: () => Permissions): Promise<void> {
+    const { router, onFault } = this.#options
+    const { url = '' } = request
+    try {
+      const found = router.findRead(url)
+      if (found === 'malformed') return refuseMalformed(response, url)
+      if (found === null) throw new HttpProblem('UNKNOWN_PATH', `there is nothing at ${pathOf(url)}`, seeDocs)
+      const result = await this.#run(request, response, found, permissions)
+      if (!(result instanceof Streamed)) await this.#send(response, 200, result)
+    } catch (error) {
+      const refusal = error instanceof HttpProblem ? error.problem : failed
+      if (refusal.code === 'FAILED') onFault(error, pathOf(url))
+      const status = problemStatus[refusal.code]
+      await this.#send(response, status, refusal, headersOf(refusal, request)).catch(() => response.destroy())
     }
-    return payload
-  })
-  app.setNotFoundHandler((request, reply) =>
-    refuse(reply, problem('UNKNOWN_PATH', `there is nothing at ${pathOf(request.url)}`, 'see docs/http.md')),
-  )
-  app.setErrorHandler(onError)
-  const streams = new Streams()
-  const permissions = new WeakMap<IncomingMessage, () => Permissions>()
-  for (const [path, { rule, showsRecords, isPublic, run }] of Object.entries({ ...basicRoutes, ...reads })) {
-    app.get(path, async ({ raw, params, query }, reply) => {
-      const permissionsOf = permissions.get(raw) as () => Permissions
-      const refusal = showsRecords ? permissionsOf().records : null
-      if (refusal !== null) return refuse(reply, refusal)
-      const caller = await (isPublic ? callers.identify(raw) : callers.of(raw))
-      refuseStrangers(subject, caller, isFromConsole(raw) ? 'this' : path, rule)
-      const seen = seenBy(subject, caller)
-      const wait = new RequestWait(waits, raw)
-      try {
-        const client = () => ({ ...permissionsOf(), caller, methods: callers.methodsFor(caller) })
-        const call = { params, query, signal: () => wait.signal, client } as ReadCall
-        if (isPublic) return await run(seen, call)
-        const result = await withinQuota(subject, caller, () => run(seen, call))
-        // It may have waited for its quota, for its turn or for other nodes.
-        callers.confirm(caller)
-        if (!(result instanceof Streamed)) return result
-        streams.requireRoom()
-        reply.hijack()
-        const beforeChunk = async () => {
-          await seen.gateway().quiet(['request_percentage', 'consumer_byte_rate'])
-          callers.confirm(caller)
-        }
-        return await streams.send(raw, reply.raw, result, { signal: wait.signal, beforeChunk }).catch(error => {
-          if (!(error instanceof HttpProblem)) onFault(error, path)
-        })
-      } finally {
-        wait.end()
-      }
-    })
   }
-  app.get('/', async () => ({
-    paths: ['/livez', '/readyz', '/readyz/replicas', '/metrics', ...Object.keys(apiRoutes)],
-  }))
-  const metrics = new MetricsPage(subject)
-  app.get('/metrics', async ({ raw, headers }, reply) => {
-    const caller = await callers.of(raw)
-    refuseStrangers(subject, caller, '/metrics', routeRules['/metrics'])
-    const form = takesGzip(headers['accept-encoding']) ? 'gzip' : 'text'
-    const page = await withinQuota(subject, caller, () => metrics.as(form))
-    reply.type(metrics.contentType)
-    return (form === 'gzip' ? reply.header('content-encoding', 'gzip') : reply).send(page)
-  })
-  await app.ready()
-  return (request, response, permissionsOf) => {
-    permissions.set(request, permissionsOf)
-    app.routing(request, response)
+
+  /** Resolves with the route's result. If that is a `Streamed`, it has been sent by then. */
+  async #run(
+    request: IncomingMessage,
+    response: ServerResponse,
+    { route, path, params, query }: FoundRead,
+    permissions: () => Permissions,
+  ): Promise<unknown> {
+    if ('fixed' in route) return route.fixed
+    const { subject, waits, callers, onFault } = this.#options
+    const refusal = route.showsRecords ? permissions().records : null
+    if (refusal !== null) throw new HttpProblem(refusal.code, refusal.message, refusal.hint)
+    const caller = await (route.isPublic ? callers.identify(request) : callers.of(request))
+    refuseStrangers(subject, caller, isFromConsole(request) && path.startsWith('/api/') ? 'this' : path, route.rule)
+    const seen = seenBy(subject, caller)
+    const wait = new RequestWait(waits, request)
+    try {
+      const call: ReadCall = {
+        params,
+        query,
+        signal: () => wait.signal,
+        client: () => ({ ...permissions(), caller, methods: callers.methodsFor(caller) }),
+        metrics: () => this.#metricsFor(request),
+      }
+      if (route.isPublic) return await route.run(seen, call)
+      const result = await withinQuota(subject, caller, () => route.run(seen, call))
+      // The metrics are the same for all clients, and reading them does not keep a session alive.
+      if (result instanceof Encoded) return result
+      // It may have waited for its quota, for its turn or for other nodes.
+      callers.confirm(caller)
+      if (!(result instanceof Streamed)) return result
+      this.#streams.requireRoom()
+      const beforeChunk = async () => {
+        await seen.gateway().quiet(['request_percentage', 'consumer_byte_rate'])
+        callers.confirm(caller)
+      }
+      await this.#streams.send(request, response, result, { signal: wait.signal, beforeChunk }).catch(error => {
+        if (!(error instanceof HttpProblem)) onFault(error, path)
+      })
+      return result
+    } finally {
+      wait.end()
+    }
+  }
+
+  async #metricsFor({ headers }: IncomingMessage): Promise<Encoded> {
+    const isGzipped = takesGzip(headers['accept-encoding'])
+    return new Encoded(this.#metrics.contentType, await this.#metrics.as(isGzipped ? 'gzip' : 'text'), isGzipped)
+  }
+
+  async #send(
+    response: ServerResponse,
+    status: number,
+    result: unknown,
+    more: OutgoingHttpHeaders = {},
+  ): Promise<void> {
+    const given = result instanceof Encoded ? result : JSON.stringify(result)
+    const { contentType, bytes, isGzipped } = typeof given === 'string' ? await packedFor(response.req, given) : given
+    this.#options.pace.charge(costOf(given))
+    const headers = {
+      ...more,
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+      vary: 'accept-encoding',
+    }
+    if (this.#unsent.take(bytes.length, response)) {
+      const encoding = isGzipped && { 'content-encoding': 'gzip' }
+      write(response, status, { 'content-type': contentType, ...headers, ...encoding }, bytes)
+    } else {
+      write(response, problemStatus[busy.code], { 'content-type': jsonType, ...headers }, `${JSON.stringify(busy)}\n`)
+    }
   }
 }
-
-const basicRoutes: ReadRoutes = Object.fromEntries(
-  (Object.entries(apiRoutes) as [keyof typeof apiRoutes, Route][]).map(([path, run]) => [
-    path,
-    { rule: routeRules[path], run },
-  ]),
-)
 
 /** The signal of one request. Most routes never ask for it. */
 class RequestWait {
@@ -199,13 +209,13 @@ async function withinQuota<T>(
   return door.timed(work)
 }
 
+const seeDocs = 'see docs/http.md'
+const failed = problem('FAILED', 'the request failed on the broker', "see the broker's log")
 const busy = problem('BUSY', 'too many clients are not reading their responses', 'try again in a moment')
 
 /** Metrics are made once for all who ask, and come as bytes. */
-function costOf(given: unknown): number {
-  return typeof given === 'string'
-    ? Math.floor(given.length / madeBytes)
-    : Math.floor((given as Buffer).length / sentBytes)
+function costOf(given: string | Encoded): number {
+  return Math.floor(typeof given === 'string' ? given.length / madeBytes : given.bytes.length / sentBytes)
 }
 
 const jsonType = 'application/json; charset=utf-8'
@@ -213,17 +223,11 @@ const jsonType = 'application/json; charset=utf-8'
 /** What is shorter goes into a packet or two as it is. */
 const packedBytesMin = 2_048
 
-/** An answer as it goes out; null for none of bytes. Where it is text, it ends with a newline, for people at a terminal. */
-async function packedFor(
-  { headers }: FastifyRequest,
-  reply: FastifyReply,
-  given: unknown,
-): Promise<string | Buffer | null> {
-  if (typeof given !== 'string') return Buffer.isBuffer(given) ? given : null
-  const text = given.endsWith('\n') ? given : `${given}\n`
-  if (text.length < packedBytesMin || !takesGzip(headers['accept-encoding'])) return text
-  reply.header('content-encoding', 'gzip').removeHeader('content-length')
-  return await packed(text)
+/** A JSON response as it is sent. It ends with a newline, for people at a terminal. */
+async function packedFor({ headers }: IncomingMessage, json: string) {
+  const text = `${json}\n`
+  const isGzipped = text.length >= packedBytesMin && takesGzip(headers['accept-encoding'])
+  return { contentType: jsonType, bytes: isGzipped ? await packed(text) : text, isGzipped }
 }
 
 class UnsentAnswers {
@@ -247,16 +251,15 @@ class UnsentAnswers {
   }
 }
 
-function refuse(reply: FastifyReply, answer: Problem): FastifyReply {
-  return reply.headers(headersOf(answer, reply.request.raw)).code(problemStatus[answer.code]).send(answer)
+function refuseMalformed(response: ServerResponse, url: string): void {
+  const refusal = problem('BAD_REQUEST', `'${url}' is not a valid url component`, seeDocs)
+  write(response, problemStatus[refusal.code], { 'content-type': jsonType }, JSON.stringify(refusal))
 }
 
-function problemOf(error: unknown): Problem {
-  if (error instanceof HttpProblem) return error.problem
-  const status = (error as { statusCode?: unknown }).statusCode
-  const isOfClient = typeof status === 'number' && status >= 400 && status < 500
-  if (isOfClient) return problem('BAD_REQUEST', (error as Error).message, 'see docs/http.md')
-  return problem('FAILED', 'the request failed on the broker', "see the broker's log")
+/** The response to a HEAD has the length of the body that a GET would get. */
+function write(response: ServerResponse, status: number, headers: OutgoingHttpHeaders, body: string | Buffer): void {
+  response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
+  response.end(response.req.method === 'HEAD' ? undefined : body)
 }
 
 /** As much of a path as is repeated to the client or in a log. */

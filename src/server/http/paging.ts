@@ -1,9 +1,15 @@
 /** Pages of lists: how many, and behind what. Everything else in a query is refused, so that a typing error is not obeyed. */
+import { integer, string } from '../../base/json-schema.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { HttpProblem } from './problem.ts'
 
 const limitDefault = 1_000
 const limitMax = 10_000
+
+export const pageQuery = {
+  limit: { ...integer('The number of entries on the page.'), minimum: 1, maximum: limitMax, default: limitDefault },
+  after: string('The `next` of the previous page.'),
+}
 
 export type Query = Readonly<Record<string, unknown>>
 

@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../embed/broker.ts'
-import { routeRules } from './api.ts'
+import { loadRoutes } from './routes/all.ts'
 
 test('whom rules allow nothing is refused by every route with a rule, and told of nothing by the others', async () => {
   const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
   await using broker = await startBroker({ http: true, configs: { 'authorizer.class.name': authorizer } })
   await broker.createTopic('secret')
-  for (const [path, rule] of Object.entries(routeRules)) {
+  for (const [key, route] of Object.entries(await loadRoutes(false))) {
+    if (!('rule' in route)) continue
+    const [path, { rule }] = [key.slice('GET '.length), route]
     const answer = await fetch(`http://${broker.http}${path.replace(':name', 'secret')}`)
     const text = await answer.text()
     assert.equal(answer.status === 403, !('open' in rule), `${path}: ${text}`)
-    if (path !== '/') assert.doesNotMatch(text.replaceAll(`'secret'`, ''), /secret/, path)
+    if (path !== '/' && path !== '/api/v1/openapi.json')
+      assert.doesNotMatch(text.replaceAll(`'secret'`, ''), /secret/, path)
   }
 })

@@ -30,6 +30,7 @@ import { type AllowedHosts, hostOf } from './hosts.ts'
 import { Pace } from './pace.ts'
 import { passOver } from './passed-over.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
+import type { FoundRoute } from './route.ts'
 import { type Asked, takeTarget } from './target.ts'
 import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
 import { type GuardedRequest, type Permissions, WriteGuard, type WriteKind } from './write-guard.ts'
@@ -65,7 +66,7 @@ export interface WritePath {
   /** The methods that the path has. */
   readonly allow: string
   /** Null if the request's method is not one of them. */
-  readonly kind: WriteKind | null
+  readonly found: (FoundRoute & { readonly kind: WriteKind }) | null
 }
 
 /** The console's files. They hold no data, so they need no login, and a node that is not ready serves them too. */
@@ -78,7 +79,7 @@ export interface Pages {
 
 /** The routes that change something. They get only requests that `WriteGuard` has let pass, and have limits of their own. */
 export interface Writes {
-  serve(request: IncomingMessage, response: ServerResponse, path: string): void
+  serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void
   /** Ends the requests that wait. */
   stop(): void
   /** Ends the waiting requests of users that have been deleted. */
@@ -330,7 +331,7 @@ export class HttpServer {
   #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, write: WritePath): void {
     const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked, write)
     if (refusal === null) {
-      this.#writes?.serve(request, response, pathOf(request))
+      this.#writes?.serve(request, response, write.found as FoundRoute)
       return
     }
     const go = () => {
@@ -341,11 +342,11 @@ export class HttpServer {
     this.pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
 
-  #writeRefusal(request: IncomingMessage, asked: Asked, { kind, allow }: WritePath): Problem | null {
-    if (kind === null)
+  #writeRefusal(request: IncomingMessage, asked: Asked, { found, allow }: WritePath): Problem | null {
+    if (found === null)
       return problem('METHOD_NOT_ALLOWED', `${request.method} is not served here`, `send one of ${allow}`)
     if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
-    return this.#guard.refusalOf(this.#guarded(request, asked), kind)
+    return this.#guard.refusalOf(this.#guarded(request, asked), found.kind)
   }
 
   #guarded(request: IncomingMessage, { host }: Asked): GuardedRequest {

@@ -1,8 +1,9 @@
 /** Sends the responses that are produced while they are sent. Their number is bounded, and each goes at the pace of its client. */
+
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { HttpProblem } from './problem.ts'
-import type { Streamed } from './read-route.ts'
+import type { Streamed } from './route.ts'
 
 const streamsMax = 64
 

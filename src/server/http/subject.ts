@@ -29,7 +29,7 @@ export interface Subject {
   readonly loopDelayMs: Histogram
 }
 
-export interface DoorTexts {
+export type DoorTexts = {
   readonly kafka: string
   readonly text: string | null
   readonly http: string | null

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { visitorFrom } from '../../auth/caller.ts'
-import type { WriteCall } from '../writes/route.ts'
-import { writes } from './routes.ts'
+import type { WriteCall } from '../route.ts'
+import { accessRoutes } from './routes.ts'
 
 test('a password is set only over TLS or from the same machine', async () => {
   const bodies = {
@@ -20,7 +20,7 @@ test('a password is set only over TLS or from the same machine', async () => {
           throw new Error('passed on to the broker')
         },
       }
-      await writes[key]?.run(call as unknown as WriteCall)
+      await accessRoutes[key as `POST ${string}`]?.run(call as unknown as WriteCall)
     }
     await assert.rejects(from('/192.0.2.7', false), /only over TLS or from the same machine/)
     await assert.rejects(from('/192.0.2.7', true), /passed on/)

@@ -1,40 +1,170 @@
 /** The routes of users and ACLs, and those of sessions. */
+
+import { array, integer, named, object, string } from '../../../base/json-schema.ts'
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
 import type { Done, Refused } from '../../../broker/gateway/outcomes.ts'
 import * as admin from '../../../broker/gateway/security-admin.ts'
 import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
 import { anonymous, everyone, principalOf } from '../../../security/principal.ts'
-import { pageAsked, pageByName, pageByNumber } from '../paging.ts'
+import { pageAsked, pageByName, pageByNumber, pageQuery } from '../paging.ts'
 import { HttpProblem, type Problem, problem } from '../problem.ts'
-import type { ReadCall, ReadRoutes } from '../read-route.ts'
+import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
-import { problemOf, type Reply, type WriteCall, type WriteRoutes } from '../writes/route.ts'
+import { problemOf } from '../writes/refusals.ts'
 import { aclIn, aclRow, addressIn, newAclIn, numberNamed, principalIn } from './acl-json.ts'
 import * as session from './session-routes.ts'
 import type { AclDecision, AclList, AclPreview, UserList } from './types.ts'
+import * as schemas from './types.ts'
 
 const quotas = ['request_percentage'] as const
 const aclsMax = 100
 const nameCharsMax = 1_000
 const passwordCharsMax = 1_000
 
-export const reads: ReadRoutes = {
-  ...session.reads,
-  '/api/v1/users': { rule: accessRules.describeUserScramCredentials, run: listUsers },
-  '/api/v1/acls': { rule: accessRules.describeAcls, run: listAcls },
-  '/api/v1/acls/decision': { rule: accessRules.describeAcls, run: decide },
+const givenAcls = {
+  ...array(
+    named(
+      'GivenAcl',
+      object(schemas.aclHead, schemas.aclRest),
+      'By default it allows, is literal, and applies to all hosts.',
+    ),
+  ),
+  minItems: 1,
+  maxItems: aclsMax,
 }
 
-export const writes: WriteRoutes = {
-  ...session.writes,
-  'POST /api/v1/users': { action: 'create user', quotas, run: createUser },
-  'PUT /api/v1/users/:name/password': { action: 'change password', quotas, run: changePassword },
-  'DELETE /api/v1/users/:name': { action: 'delete user', quotas, run: deleteUser },
-  'POST /api/v1/acls': { action: 'create ACLs', quotas, run: createAcls },
-  'POST /api/v1/acls/delete': { action: 'delete ACLs', quotas, run: deleteAcls },
-  'POST /api/v1/acls/preview': { action: null, quotas, run: previewAcls },
+const empty = object({})
+const needsDescribe = 'Needs Describe on the cluster.'
+const needsAlter = 'Needs Alter on the cluster.'
+
+export const accessRoutes: Routes = {
+  'GET /api/v1/session': read({
+    id: 'describeSession',
+    summary: 'Who the client is, and whether it may change things and read records',
+    description: 'Needs no authentication.',
+    response: schemas.sessionInfo,
+    rule: { open: 'it tells the client about itself' },
+    isPublic: true,
+    run: async (_, call) => session.describeSession(call),
+  }),
+  'POST /api/v1/session': {
+    id: 'logIn',
+    summary: 'Begin a session',
+    description: 'The password or token is in the Authorization header. The session is valid at this node only.',
+    body: empty,
+    response: schemas.newSession,
+    action: 'log in',
+    isAboutSession: true,
+    quotas,
+    run: session.logIn,
+  },
+  'DELETE /api/v1/session': {
+    id: 'logOut',
+    summary: "End the request's session",
+    response: empty,
+    action: 'log out',
+    isAboutSession: true,
+    quotas: [],
+    run: session.logOut,
+  },
+  'GET /api/v1/users': read({
+    id: 'listUsers',
+    summary: 'List the users that have a password',
+    description: needsDescribe,
+    query: { q: string('Only names that contain this text, in either case.'), ...pageQuery },
+    response: schemas.userList,
+    rule: accessRules.describeUserScramCredentials,
+    run: listUsers,
+  }),
+  'POST /api/v1/users': {
+    id: 'createUser',
+    summary: 'Create a user',
+    description: `${needsAlter} Needs TLS or loopback. The first user is a super user, and turns authentication on.`,
+    body: object({ name: string(), password: string() }),
+    response: empty,
+    action: 'create user',
+    quotas,
+    run: createUser,
+  },
+  'PUT /api/v1/users/:name/password': {
+    id: 'changePassword',
+    summary: "Change a user's password, and end the user's sessions",
+    description: `${needsAlter} Needs TLS or loopback.`,
+    body: object({ password: string() }),
+    response: empty,
+    action: 'change password',
+    quotas,
+    run: changePassword,
+  },
+  'DELETE /api/v1/users/:name': {
+    id: 'deleteUser',
+    summary: 'Delete a user',
+    description: `${needsAlter} The user's ACLs stay. The last super user cannot be deleted.`,
+    response: empty,
+    action: 'delete user',
+    quotas,
+    run: deleteUser,
+  },
+  'GET /api/v1/acls': read({
+    id: 'listAcls',
+    summary: 'List the ACLs, oldest first',
+    description: needsDescribe,
+    query: {
+      q: string('Only ACLs whose principal or resource name contains this text, in either case.'),
+      ...pageQuery,
+    },
+    response: schemas.aclList,
+    rule: accessRules.describeAcls,
+    run: listAcls,
+  }),
+  'POST /api/v1/acls': {
+    id: 'createAcls',
+    summary: 'Create ACLs, all or none',
+    description: needsAlter,
+    body: object({ acls: givenAcls }),
+    response: empty,
+    action: 'create ACLs',
+    quotas,
+    run: createAcls,
+  },
+  'POST /api/v1/acls/delete': {
+    id: 'deleteAcls',
+    summary: 'Delete exactly these ACLs',
+    description: needsAlter,
+    body: object({ acls: givenAcls }),
+    response: object({ deleted: integer('The number of those that existed.') }),
+    action: 'delete ACLs',
+    quotas,
+    run: deleteAcls,
+  },
+  'POST /api/v1/acls/preview': {
+    id: 'previewAcls',
+    summary: 'The operations on the cluster that the client would lose by a change of ACLs',
+    description: `${needsDescribe} Changes nothing.`,
+    body: object({}, { create: givenAcls, delete: givenAcls }),
+    response: schemas.preview,
+    action: null,
+    quotas,
+    run: previewAcls,
+  },
+  'GET /api/v1/acls/decision': read({
+    id: 'decideAccess',
+    summary: 'Whether a principal may do something, and the ACL that decides',
+    description: needsDescribe,
+    query: {
+      principal: schemas.principal,
+      operation: schemas.operation,
+      resourceType: schemas.resourceType,
+      resourceName: string('Required, except for the cluster.'),
+      host: string("The client's IP address. Without it, only the ACLs for all hosts match."),
+    },
+    requiredQuery: ['principal', 'operation', 'resourceType'],
+    response: schemas.decision,
+    rule: accessRules.describeAcls,
+    run: decide,
+  }),
 }
 
 async function listUsers({ gateway }: Seen, { query }: ReadCall): Promise<UserList> {

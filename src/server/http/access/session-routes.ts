@@ -1,25 +1,12 @@
 /** Logging in and out of the console. The credentials come in the Authorization header, and are checked like those of any request. */
+
 import { userOf } from '../../../security/principal.ts'
 import { HttpProblem, type Problem } from '../problem.ts'
-import type { ReadCall, ReadRoutes } from '../read-route.ts'
+import type { ReadCall, Reply, WriteCall } from '../route.ts'
 import { objectIn } from '../writes/fields.ts'
-import type { Reply, WriteCall, WriteRoutes } from '../writes/route.ts'
 import type { NewSession, Permission, SessionInfo } from './types.ts'
 
-export const reads: ReadRoutes = {
-  '/api/v1/session': {
-    rule: { open: 'it tells the client about itself' },
-    isPublic: true,
-    run: async (_, call) => describeSession(call),
-  },
-}
-
-export const writes: WriteRoutes = {
-  'POST /api/v1/session': { action: 'log in', isAboutSession: true, quotas: ['request_percentage'], run: logIn },
-  'DELETE /api/v1/session': { action: 'log out', isAboutSession: true, quotas: [], run: logOut },
-}
-
-function describeSession({ client }: ReadCall): SessionInfo {
+export function describeSession({ client }: ReadCall): SessionInfo {
   const { caller, methods, changes, records } = client()
   const { authentication, principal, session } = caller
   const isKnown = authentication !== 'none' && authentication !== 'required'
@@ -40,7 +27,7 @@ function permissionOf(refusal: Problem | null): Permission {
 
 const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 
-async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
+export async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
   objectIn(body, 'the body', [])
   // A session that could begin another would never expire.
   if (caller.authentication !== 'header' || caller.proof === null) {
@@ -51,7 +38,7 @@ async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
   return { status: 200, body: { session: secret, expiresAtMs: session.expiresAtMs } satisfies NewSession }
 }
 
-async function logOut({ caller, sessions }: WriteCall): Promise<Reply> {
+export async function logOut({ caller, sessions }: WriteCall): Promise<Reply> {
   if (caller.session === null) {
     throw new HttpProblem('BAD_REQUEST', 'the request belongs to no session', 'send Authorization: Session …')
   }

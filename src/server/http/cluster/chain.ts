@@ -1,4 +1,5 @@
 /** A page of partitions with their newest segments, over one topic or many. */
+
 import type { PartitionView } from '../../../broker/gateway/leader-offsets.ts'
 import { isStored, type Segment } from '../../../chain/segment.ts'
 import { placeOf } from '../../../engine/api/segment-place.ts'
@@ -6,7 +7,7 @@ import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { HttpProblem } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
-import type { ReadCall } from '../read-route.ts'
+import type { ReadCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { selectTopics } from './selection.ts'
 import type { Chain, ChainPartition, ChainSegment } from './types.ts'

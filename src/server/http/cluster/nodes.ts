@@ -1,4 +1,5 @@
 /** What only each node knows of itself, and the drain of a node. */
+
 import type { NodeId } from '../../../base/ids.ts'
 import { nodeFactsApi } from '../../../broker/activity/messages.ts'
 import { changeNode } from '../../../broker/admin/node-departures.ts'
@@ -6,10 +7,10 @@ import { whyNotState } from '../../../cluster/departures.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
-import type { PathParams, ReadCall } from '../read-route.ts'
+import type { PathParams, ReadCall, Reply, WriteCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { objectIn } from '../writes/fields.ts'
-import { type Reply, refusedReply, type WriteCall } from '../writes/route.ts'
+import { refusedReply } from '../writes/refusals.ts'
 import { ratesOf } from './overview.ts'
 import type { DrainChange, DrainPreview, Nodes } from './types.ts'
 

@@ -1,4 +1,5 @@
 /** What the overview shows: health and the last hour of what the caller may see, and how clients connect. */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { accessRules } from '../../../broker/access/api-permissions.ts'
@@ -12,7 +13,7 @@ import { viewCluster, viewCurrentCluster } from '../../../engine/health/cluster-
 import { addressText } from '../../../platform/sockets/address.ts'
 import { packageFolder } from '../../../platform/version.ts'
 import { parametersIn } from '../query.ts'
-import type { ReadCall } from '../read-route.ts'
+import type { ReadCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
 import type { Health, History, Listeners, Rates } from './types.ts'

@@ -1,10 +1,11 @@
 /** What happened to the caller's topics and, for a caller who may describe the cluster, to the nodes. */
+
 import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
 import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
 import { inTurns } from '../../../io/steps.ts'
 import { parametersIn } from '../query.ts'
-import type { ReadCall } from '../read-route.ts'
+import type { ReadCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
 import { eventsOfKindMax, type Timeline, type TimelineEvent } from './types.ts'

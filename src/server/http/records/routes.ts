@@ -1,40 +1,103 @@
 /** The routes that read records: pages and searches, one record, and exports. `broker/gateway/browse/` does the work. */
+
+import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import { readPage, sentenceOf } from '../../../broker/gateway/browse/pages.ts'
 import type { PageRecord } from '../../../broker/gateway/browse/types.ts'
+import * as schemas from '../../../broker/gateway/browse/types.ts'
 import { beginExport, readOne } from '../../../broker/gateway/browse/whole-records.ts'
 import type { Door } from '../../../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../../../broker/gateway/outcomes.ts'
 import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
-import { exportFormats, type ScanOutput, type Search } from '../../../io/record-scan.ts'
+import { exportFormats, type ScanOutput, type Search, searchFields } from '../../../io/record-scan.ts'
 import { exportHead } from '../../../wire/record-export.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
-import { type ReadCall, type ReadRoute, type ReadRoutes, Streamed } from '../read-route.ts'
+import { type ReadCall, type Routes, read, Streamed } from '../route.ts'
 import type { Seen } from '../subject.ts'
-import { placeMax, selectionIn, selectionParameters } from './query.ts'
+import { placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
 import { Turns } from './turns.ts'
 
-export const pageLimit = { byDefault: 50, max: 500 }
-export const recordPreviewBytes = 256 * 1024
+const pageLimit = { byDefault: 50, max: 500 }
+const recordPreviewBytes = 256 * 1024
 const quotaWaitMsMax = 5_000
 /** Each holds a few MiB, or one large record, for as long as its client takes. */
 const downloadsMax = 8
 
-const route = (run: ReadRoute['run']): ReadRoute => ({
-  rule: { open: 'it needs Read on the topic' },
-  showsRecords: true,
-  run,
-})
+const selectionQuery = {
+  partitions: string('Numbers and ranges, as in `0,2,5-9`. All by default.'),
+  order: { ...oneOf(['newest', 'oldest']), default: 'newest' },
+  cursor: string('Of a page with the same partitions: `older` with the order newest, `newer` with the order oldest.'),
+  offset: integer('Begin with this offset in each partition.'),
+  timeMs: integer('Begin with this time.'),
+  search: { ...string('Only records that contain this.'), maxLength: searchCharsMax },
+  match: { ...oneOf(['text', 'pattern'], 'Patterns have the syntax of RE2.'), default: 'text' },
+  case: { ...oneOf(['ignore', 'match']), default: 'ignore' },
+  in: { ...string('The fields to search.'), default: searchFields.join(',') },
+  aborted: { ...oneOf(['show', 'hide'], 'Records of aborted transactions.'), default: 'show' },
+}
 
-const oneRecord = '/api/v1/topics/:name/partitions/:partition/records/:offset'
+const value = { value: nullable(string()), valueBase64: string() }
+const line = object(
+  { topic: string(), partition: integer(), offset: integer(), timestampMs: integer() },
+  {
+    key: nullable(string()),
+    keyBase64: string(),
+    ...value,
+    headers: array(object({ key: string() }, value)),
+    transaction: schemas.transaction,
+    end: schemas.unreadable.end,
+    problem: string('The line stands for a batch that cannot be decoded.'),
+  },
+)
 
-export const reads: ReadRoutes = {
-  '/api/v1/topics/:name/records': route(listRecords),
-  '/api/v1/topics/:name/export': route(exportRecords),
-  [oneRecord]: route(describeRecord),
-  [`${oneRecord}/key`]: route((seen, call) => downloadField(seen, call, 'key')),
-  [`${oneRecord}/value`]: route((seen, call) => downloadField(seen, call, 'value')),
+const needs = 'Needs Read on the topic. All bytes that are read count against the fetch quota.'
+const oneRecord = 'GET /api/v1/topics/:name/partitions/:partition/records/:offset'
+
+const access = { rule: { open: 'it needs Read on the topic' }, showsRecords: true } as const
+
+const fieldRoute = (id: string, field: 'key' | 'value') =>
+  read({
+    id,
+    summary: `Download the whole ${field} of a record`,
+    description: `${needs} A null ${field} is a 404.`,
+    content: { 'application/octet-stream': string() },
+    ...access,
+    run: (seen, call) => downloadField(seen, call, field),
+  })
+
+export const recordRoutes: Routes = {
+  'GET /api/v1/topics/:name/records': read({
+    id: 'listRecords',
+    summary: 'Read or search a page of records',
+    description: `${needs} A request scans for about a quarter of a second; continue with a cursor until \`done\`.`,
+    query: {
+      ...selectionQuery,
+      limit: { ...integer(), minimum: 1, maximum: pageLimit.max, default: pageLimit.byDefault },
+    },
+    response: schemas.page,
+    ...access,
+    run: listRecords,
+  }),
+  'GET /api/v1/topics/:name/export': read({
+    id: 'exportRecords',
+    summary: 'Download all selected records',
+    description: `${needs} Records come partition by partition, oldest first. On a failure the broker closes the connection.`,
+    query: { ...selectionQuery, format: { ...oneOf(exportFormats), default: 'jsonl' } },
+    content: { 'application/x-ndjson': line, 'text/csv': string() },
+    ...access,
+    run: exportRecords,
+  }),
+  [oneRecord]: read({
+    id: 'describeRecord',
+    summary: 'Read one record',
+    description: `${needs} The value is cut after ${recordPreviewBytes / 1024} KiB.`,
+    response: schemas.record,
+    ...access,
+    run: describeRecord,
+  }),
+  [`${oneRecord}/key`]: fieldRoute('downloadRecordKey', 'key'),
+  [`${oneRecord}/value`]: fieldRoute('downloadRecordValue', 'value'),
 }
 
 async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {

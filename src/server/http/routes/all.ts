@@ -1,21 +1,24 @@
-/** The routes of `/api/v1` that the console added, by subject. This file is loaded by the first request that may be for one of them. */
-import * as access from '../access/routes.ts'
-import { apiRoutes } from '../api.ts'
-import * as cluster from '../cluster/routes.ts'
-import type { ReadRoutes } from '../read-route.ts'
-import * as records from '../records/routes.ts'
-import * as topics from '../topics/routes.ts'
-import type { WriteRoutes } from '../writes/route.ts'
-import * as basic from './basic.ts'
+/** The route table. Both the router and the OpenAPI file are made from it, and each subject is a tag in that file. */
+import type { Routes } from '../route.ts'
+import { listingRoutes, nodeRoutes } from './basic.ts'
+import { openApiDocument } from './openapi.ts'
+import { queueRoutes } from './queues.ts'
 
-const subjects: readonly { readonly reads?: ReadRoutes; readonly writes?: WriteRoutes }[] = [
-  basic,
-  access,
-  records,
-  cluster,
-  topics,
-]
+const basicSubjects = { Node: nodeRoutes(openApi), Listings: listingRoutes, Queues: queueRoutes }
 
-export const reads: ReadRoutes = Object.assign({}, ...subjects.map(subject => subject.reads))
-export const readPaths = Object.keys({ ...apiRoutes, ...reads })
-export const writes: WriteRoutes = Object.assign({}, ...subjects.map(subject => subject.writes))
+async function loadSubjects(hasConsole: boolean): Promise<Readonly<Record<string, Routes>>> {
+  return hasConsole ? { ...basicSubjects, ...(await import('./console.ts')).consoleSubjects } : basicSubjects
+}
+
+export async function loadRoutes(hasConsole: boolean): Promise<Routes> {
+  return Object.assign({}, ...Object.values(await loadSubjects(hasConsole)))
+}
+
+let document: Readonly<Record<string, unknown>> | null = null
+
+/** Describes all routes, also on a node whose console is off. */
+export async function openApi(): Promise<Readonly<Record<string, unknown>>> {
+  const subjects = await loadSubjects(true)
+  document ??= openApiDocument(subjects)
+  return document
+}

@@ -1,4 +1,6 @@
 /** The routes that show and change topics, groups and queues. A preview is a GET, and its response is what the change takes. */
+
+import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
 import { deadJobs } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../broker/gateway/admin/group-changes.ts'
@@ -11,53 +13,221 @@ import {
 } from '../../../broker/gateway/admin/topic-changes.ts'
 import { changeConfigs, describeConfigs } from '../../../broker/gateway/admin/topic-configs.ts'
 import type { ConfigChange, Cut, Move } from '../../../broker/gateway/admin/types.ts'
+import * as schemas from '../../../broker/gateway/admin/types.ts'
 import type { Door } from '../../../broker/gateway/gateway.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import type { SeenTopic } from '../../../broker/gateway/requests.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
-import type { ReadCall, ReadRoutes } from '../read-route.ts'
+import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
 import type { Seen } from '../subject.ts'
 import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
-import type { Reply, WriteCall, WriteRoutes } from '../writes/route.ts'
 import { indexesIn, partitionsMax, resultOf, targetIn, targetNames, textOrNullIn, wholeIn } from './asked.ts'
-import { describeGroup, describeTopic, lagPartsOf, listGroups, listPartitions, listTopics } from './summaries.ts'
+import {
+  describeGroup,
+  describeTopic,
+  groupKinds,
+  groupOrders,
+  lagPartsOf,
+  listGroups,
+  listPartitions,
+  listTopics,
+  topicOrders,
+} from './summaries.ts'
 
 const rule: OpenRule = { open: 'the ACLs of each topic and group are checked' }
 const quotas = ['request_percentage'] as const
-
-export const reads: ReadRoutes = {
-  '/api/v1/summaries/topics': { rule, run: (seen, { query }) => listTopics(seen, query) },
-  '/api/v1/summaries/topics/:name': { rule, run: (seen, { params, query }) => describeTopic(seen, params.name, query) },
-  '/api/v1/topics/:name/partitions': {
-    rule,
-    run: (seen, { params, query }) => listPartitions(seen, params.name, query),
-  },
-  '/api/v1/topics/:name/configs': {
-    rule,
-    run: (seen, { params }) => carryOut(seen.gateway(), context => describeConfigs(context, params.name)),
-  },
-  '/api/v1/topics/:name/trim': { rule, run: showTrim },
-  '/api/v1/summaries/groups': { rule, run: (seen, { query }) => listGroups(seen, query) },
-  '/api/v1/summaries/groups/:name': { rule, run: (seen, { params }) => describeGroup(seen, params.name) },
-  '/api/v1/groups/:name/reset': { rule, run: showReset },
-  '/api/v1/groups/:name/dead': { rule, showsRecords: true, run: showDead },
-}
-
-export const writes: WriteRoutes = {
-  'POST /api/v1/topics': { action: 'create topic', quotas, run: create },
-  'DELETE /api/v1/topics/:name': { action: 'delete topic', quotas, run: removeTopic },
-  'POST /api/v1/topics/:name/partitions': { action: 'add partitions', quotas, run: grow },
-  'PATCH /api/v1/topics/:name/configs': { action: 'configure topic', quotas, run: configure },
-  'POST /api/v1/topics/:name/trim': { action: 'trim topic', quotas, run: trim },
-  'POST /api/v1/groups/:name/reset': { action: 'reset group', quotas, run: reset },
-  'DELETE /api/v1/groups/:name': { action: 'delete group', quotas, run: removeGroup },
-}
-
-export const trimTargets = ['latest', 'time', 'offset'] as const
+const trimTargets = ['latest', 'time', 'offset'] as const
 const configsMax = 100
 const int16Max = 2 ** 15 - 1
 const int32Max = 2 ** 31 - 1
+
+const nothing = object({})
+const topicId = string("The topic's id. The change is refused with 409 if the topic was deleted and created again.")
+
+const window = {
+  skip: { ...integer('The number of entries before the page.'), minimum: 0, default: 0 },
+  limit: { ...pageQuery.limit, maximum: 1_000, default: 100 },
+}
+const contains = string('Only names that contain this text, in any case.')
+const recent = boolean('For polling: where there are many groups, their figures may be up to 30 seconds old.')
+const sortedBy = (names: readonly string[]) => oneOf(names, 'A minus sorts downwards. Unknown figures come last.')
+
+const targetQuery = (names: readonly string[]) => ({
+  to: oneOf(names),
+  value: integer('A time in ms since 1970, an offset, or the number of records to shift by.'),
+  partitions: string('Numbers, separated by commas. All when left out.'),
+})
+
+export const topicRoutes: Routes = {
+  'GET /api/v1/summaries/topics': read({
+    id: 'listTopicSummaries',
+    summary: 'Topics with their size, rates, last write, groups and lag',
+    description: 'Only the topics and groups that the client may describe are listed or counted.',
+    query: { contains, internal: boolean('Include internal topics.'), sort: sortedBy(topicOrders), recent, ...window },
+    response: schemas.topicSummaries,
+    rule,
+    run: (seen, { query }) => listTopics(seen, query),
+  }),
+  'GET /api/v1/summaries/topics/:name': read({
+    id: 'getTopicSummary',
+    summary: "A topic's summary, and what the client may do with it",
+    description: 'Needs Describe on the topic.',
+    query: { recent },
+    response: schemas.topicDetails,
+    rule,
+    run: (seen, { params, query }) => describeTopic(seen, params.name, query),
+  }),
+  'POST /api/v1/topics': {
+    id: 'createTopic',
+    summary: 'Create a topic',
+    description: 'Needs Create on the topic or the cluster. 409 if the topic exists.',
+    body: object({ name: string() }, { partitions: integer(), replicationFactor: integer(), configs: map(string()) }),
+    status: 201,
+    response: object({ name: string(), id: string() }),
+    action: 'create topic',
+    quotas,
+    run: create,
+  },
+  'DELETE /api/v1/topics/:name': {
+    id: 'deleteTopic',
+    summary: 'Delete a topic',
+    description: 'Needs Delete on the topic.',
+    body: object({}, { id: topicId }),
+    response: nothing,
+    action: 'delete topic',
+    quotas,
+    run: removeTopic,
+  },
+  'GET /api/v1/topics/:name/partitions': read({
+    id: 'listPartitions',
+    summary: "A topic's partitions, as their leaders report them",
+    description: 'Needs Describe on the topic.',
+    query: window,
+    response: schemas.partitionSummaries,
+    rule,
+    run: (seen, { params, query }) => listPartitions(seen, params.name, query),
+  }),
+  'POST /api/v1/topics/:name/partitions': {
+    id: 'addPartitions',
+    summary: 'Add partitions to a topic',
+    description: 'Needs Alter on the topic.',
+    body: object({ count: integer('The new number of partitions.') }, { id: topicId }),
+    response: nothing,
+    action: 'add partitions',
+    quotas,
+    run: grow,
+  },
+  'GET /api/v1/topics/:name/configs': read({
+    id: 'getTopicConfigs',
+    summary: "A topic's configs, with their source and help",
+    description: 'Needs DescribeConfigs on the topic.',
+    response: schemas.topicConfigs,
+    rule,
+    run: (seen, { params }) => carryOut(seen.gateway(), context => describeConfigs(context, params.name)),
+  }),
+  'PATCH /api/v1/topics/:name/configs': {
+    id: 'changeTopicConfigs',
+    summary: 'Set or reset configs of a topic',
+    description:
+      'Needs AlterConfigs on the topic. All changes are applied, or none: 409 if a `from` is no longer true.',
+    body: object({ changes: array(schemas.configChange) }, { id: topicId }),
+    response: nothing,
+    action: 'configure topic',
+    quotas,
+    run: configure,
+  },
+  'GET /api/v1/topics/:name/trim': read({
+    id: 'previewTrim',
+    summary: 'Preview the deletion of old records',
+    description: 'Needs Describe on the topic. The response is the body for the trim.',
+    query: targetQuery(trimTargets),
+    requiredQuery: ['to'],
+    response: schemas.trimPreview,
+    rule,
+    run: showTrim,
+  }),
+  'POST /api/v1/topics/:name/trim': {
+    id: 'trimTopic',
+    summary: 'Delete the records before given offsets',
+    description: 'Needs Delete on the topic.',
+    body: object({ partitions: array(object(schemas.cut, schemas.range)) }, { id: topicId }),
+    response: nothing,
+    action: 'trim topic',
+    quotas,
+    run: trim,
+  },
+  'GET /api/v1/summaries/groups': read({
+    id: 'listGroupSummaries',
+    summary: 'Groups and queues with their lag',
+    description: 'Only the groups and topics that the client may describe are listed or counted.',
+    query: {
+      contains,
+      kind: oneOf(groupKinds),
+      topic: string('Only the groups that read this topic, with their lag in it.'),
+      sort: sortedBy(groupOrders),
+      recent,
+      ...window,
+    },
+    response: schemas.groupSummaries,
+    rule,
+    run: (seen, { query }) => listGroups(seen, query),
+  }),
+  'GET /api/v1/summaries/groups/:name': read({
+    id: 'getGroupSummary',
+    summary: "A group's members and its position in each partition",
+    description: 'Needs Describe on the group, and shows the topics that the client may describe.',
+    response: schemas.groupDetails,
+    rule,
+    run: (seen, { params }) => describeGroup(seen, params.name),
+  }),
+  'DELETE /api/v1/groups/:name': {
+    id: 'deleteGroup',
+    summary: 'Delete a group or queue',
+    description: 'Needs Delete on the group. 409 while it has members.',
+    body: nothing,
+    response: nothing,
+    action: 'delete group',
+    quotas,
+    run: removeGroup,
+  },
+  'GET /api/v1/groups/:name/reset': read({
+    id: 'previewReset',
+    summary: "Preview a reset of a group's positions",
+    description: 'Needs Describe on the group and the topics. The response is the body for the reset.',
+    query: {
+      ...targetQuery(targetNames),
+      topic: string('When left out, all partitions in which the group has a position.'),
+    },
+    requiredQuery: ['to'],
+    response: schemas.resetPreview,
+    rule,
+    run: showReset,
+  }),
+  'POST /api/v1/groups/:name/reset': {
+    id: 'resetGroup',
+    summary: "Move a group's positions",
+    description:
+      'Needs Read on the group and the topics. 409 while the group has members, or if a `from` is no longer true.',
+    body: object({ moves: array(object(schemas.move, schemas.range)) }, { members: integer('Ignored.') }),
+    response: nothing,
+    action: 'reset group',
+    quotas,
+    run: reset,
+  },
+  'GET /api/v1/groups/:name/dead': read({
+    id: 'listDeadJobs',
+    summary: 'The dead jobs of a queue that have not been retried',
+    description:
+      'Needs Describe on the group and Read on its dead-letter topic. A page may be empty and still have a `next`.',
+    query: { ...pageQuery, limit: { ...pageQuery.limit, maximum: 500, default: 50 } },
+    response: schemas.deadJobs,
+    rule,
+    showsRecords: true,
+    run: showDead,
+  }),
+}
 
 function carryOut<T extends object>(gateway: Door, work: (context: RequestContext) => Promise<Done<T>>) {
   return resultOf<T>(gateway.withContext('admin', work))

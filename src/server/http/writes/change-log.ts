@@ -1,11 +1,11 @@
 /** The log of what HTTP clients change: one line for each request, with its user. The line has names and counts, and never a body. */
+
 import type { IncomingMessage } from 'node:http'
 import type { Clock } from '../../../io/clock.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { type Logger, RateLimitedLog } from '../../logging/log.ts'
-import type { PathParams } from '../read-route.ts'
+import type { PathParams, Reply, WriteRoute } from '../route.ts'
 import { isFromPage } from '../write-guard.ts'
-import type { Reply, WriteRoute } from './route.ts'
 
 const textCharsMax = 300
 const itemsMax = 50

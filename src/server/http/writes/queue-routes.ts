@@ -1,11 +1,13 @@
 /** The routes that produce records and work on queues. Their shapes are promised in docs/http.md. */
+
 import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
 import { type Acknowledgement, acknowledgementTypes, type TakenRecord } from '../../../broker/queues/api.ts'
+import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
-import { problemOf, type Reply, refusedReply, type WriteCall, type WriteRoutes } from './route.ts'
+import { problemOf, refusedReply } from './refusals.ts'
 
-export const queueRoutes: WriteRoutes = {
+export const queueHandlers = {
   'POST /api/v1/topics/:name/records': {
     action: 'produce',
     isRoutine: true,
@@ -17,7 +19,7 @@ export const queueRoutes: WriteRoutes = {
   'POST /api/v1/groups/:name/setup': { action: 'set up queue', quotas: ['request_percentage'], run: setUp },
   'POST /api/v1/groups/:name/info': { action: null, quotas: ['request_percentage'], run: info },
   'POST /api/v1/groups/:name/retry': { action: 'retry dead letters', quotas: ['request_percentage'], run: retry },
-}
+} satisfies Readonly<Record<string, WriteRoute>>
 
 const recordsMax = 10_000
 /** A longer wait is cut short: the user's credentials and ACLs are checked again with the next request. */

@@ -4,6 +4,7 @@
  *
  *     guard (server.ts) → authenticate → count the connection → wait for quotas → read the body → run the route → log → respond
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { within } from '../../../engine/api/deadline.ts'
@@ -16,16 +17,13 @@ import type { Waits } from '../../net/waits.ts'
 import { answer, refuse } from '../answer.ts'
 import type { Callers, HttpCaller } from '../callers.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
-import type { PathParams } from '../read-route.ts'
+import type { FoundRoute, PathParams, Reply, WriteRoute } from '../route.ts'
 import type { Writes } from '../server.ts'
 import { type Subject, seenBy } from '../subject.ts'
 import { Body } from './body.ts'
 import type { ChangeLog } from './change-log.ts'
-import type { Reply, WriteRoute } from './route.ts'
-import type { FoundRoute, WriteTable } from './table.ts'
 
 export interface WriteServiceParts {
-  readonly table: WriteTable
   readonly subject: Subject
   /** Shared with the routes that read. */
   readonly waits: Waits
@@ -53,8 +51,7 @@ export class WriteService implements Writes {
     this.#parts = parts
   }
 
-  serve(request: IncomingMessage, response: ServerResponse, path: string): void {
-    const found = this.#parts.table.find(request.method ?? '', path) as FoundRoute
+  serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void {
     // A connection is silent while its request waits. Only one that does not take its response has stalled.
     response.on('timeout', () => response.headersSent && request.socket.destroy())
     const serving = this.#serve(request, response, found)

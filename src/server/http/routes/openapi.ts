@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { invariant } from '../../../base/invariant.ts'
 import { named, object, oneOf, type Schema, string } from '../../../base/json-schema.ts'
 import { problemStatus } from '../problem.ts'
-import type { Operation, Operations } from './operation.ts'
+import type { Operation, Routes } from '../route.ts'
 
 const problemFields = {
   code: named('ProblemCode', oneOf(Object.keys(problemStatus)), 'For programs. Later releases may add codes.'),
@@ -25,7 +25,7 @@ const securitySchemes = {
 }
 
 /** `subjects` by the tag that their operations get. */
-export function openApiDocument(subjects: Readonly<Record<string, Operations>>): object {
+export function openApiDocument(subjects: Readonly<Record<string, Routes>>): Readonly<Record<string, unknown>> {
   const paths: Record<string, Record<string, object>> = {}
   for (const [tag, operations] of Object.entries(subjects)) {
     for (const [key, operation] of Object.entries(operations)) {

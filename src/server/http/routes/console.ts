@@ -1,0 +1,12 @@
+/** The routes of `/api/v1` that the console added, by subject. A node whose console is off loads them only for the OpenAPI file. */
+import { accessRoutes } from '../access/routes.ts'
+import { clusterRoutes } from '../cluster/routes.ts'
+import { recordRoutes } from '../records/routes.ts'
+import { topicRoutes } from '../topics/routes.ts'
+
+export const consoleSubjects = {
+  Records: recordRoutes,
+  Access: accessRoutes,
+  Cluster: clusterRoutes,
+  'Topics and groups': topicRoutes,
+}

@@ -1,0 +1,152 @@
+/**
+ * The rows of the route table that produce records and work on queues. Their functions are in `writes/queue-routes.ts`, which a broker
+ * loads when it starts. Their schemas are here, so that a start does not load them.
+ */
+import {
+  array,
+  boolean,
+  either,
+  integer,
+  map,
+  named,
+  nullable,
+  number,
+  object,
+  oneOf,
+  type Schema,
+  string,
+  tuple,
+} from '../../../base/json-schema.ts'
+import { acknowledgementTypes } from '../../../broker/queues/api.ts'
+import type { JsonBytes } from '../../../wire/json-bytes.ts'
+import type { Operation, WriteRoute } from '../route.ts'
+import { queueHandlers } from '../writes/queue-routes.ts'
+
+const unknownCount = nullable(integer())
+
+export const queueCounts = {
+  ready: unknownCount,
+  locked: unknownCount,
+  delayed: unknownCount,
+  blocked: unknownCount,
+  dead: unknownCount,
+  expired: unknownCount,
+  oldestAgeMs: nullable(number()),
+  deadLettersWaiting: unknownCount,
+  deadLetterProblem: nullable(string()),
+}
+
+const bytes: Schema<JsonBytes> = named(
+  'Bytes',
+  either(nullable(string()), object({ base64: string() })),
+  'A string for valid UTF-8, base64 for other bytes, or null.',
+)
+
+const optionalCount = nullable(integer())
+const header = tuple(string(), bytes)
+const place = object({ partition: integer(), offset: integer() })
+const results = array(
+  object({ code: string('`OK`, or an error code.') }, { lockMs: integer(), message: string(), hint: string() }),
+  'One for each acknowledgement.',
+)
+const needsRead = 'Needs Read on the group and on the topic.'
+const seeQueues = 'docs/queues.md lists the ACLs that it needs.'
+
+type Key = keyof typeof queueHandlers
+
+const operations: Record<Key, Operation> = {
+  'POST /api/v1/topics/:name/records': {
+    id: 'produce',
+    summary: 'Produce records',
+    description: 'Needs Write on the topic. Responds when all records are durable.',
+    body: object({
+      records: array(
+        object(
+          { value: bytes },
+          {
+            key: bytes,
+            headers: nullable(either(map(bytes), array(header))),
+            partition: optionalCount,
+            timestampMs: optionalCount,
+            delayMs: optionalCount,
+          },
+        ),
+      ),
+    }),
+    response: object({ records: array(place) }),
+    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.') },
+  },
+  'POST /api/v1/groups/:name/take': {
+    id: 'take',
+    summary: 'Take and lock records of a queue',
+    description: needsRead,
+    body: object(
+      { topic: string() },
+      { max: optionalCount, waitMs: nullable(integer('At most 30 seconds are waited.')) },
+    ),
+    response: object({
+      records: array(
+        object({
+          receipt: string(),
+          partition: integer(),
+          offset: integer(),
+          deliveryCount: integer(),
+          lockMs: integer(),
+          timestampMs: integer(),
+          key: bytes,
+          value: bytes,
+          headers: array(header),
+        }),
+      ),
+    }),
+  },
+  'POST /api/v1/groups/:name/acknowledge': {
+    id: 'acknowledge',
+    summary: 'Accept, release, reject or renew taken records',
+    description: needsRead,
+    body: object({
+      topic: string(),
+      acknowledgements: array(
+        object({ receipt: string(), type: oneOf(acknowledgementTypes) }, { delayMs: optionalCount }),
+      ),
+    }),
+    response: object({ results }),
+    refusalFields: { results },
+  },
+  'POST /api/v1/groups/:name/setup': {
+    id: 'setUpQueue',
+    summary: "Create a queue's topics, and store its settings",
+    description: seeQueues,
+    body: object(
+      { topic: string() },
+      {
+        partitions: optionalCount,
+        attempts: optionalCount,
+        backoffMs: optionalCount,
+        backoffMsMax: optionalCount,
+        lockMs: optionalCount,
+        order: nullable(string()),
+        isolation: nullable(string()),
+        deadLetters: nullable(string('The name of the dead-letter topic.')),
+      },
+    ),
+    response: object({}),
+  },
+  'POST /api/v1/groups/:name/info': {
+    id: 'countQueue',
+    summary: "Count a queue's records",
+    description: seeQueues,
+    body: object({ topic: string() }),
+    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.') }),
+  },
+  'POST /api/v1/groups/:name/retry': {
+    id: 'retryDeadLetters',
+    summary: "Put a queue's dead letters back",
+    description: seeQueues,
+    body: object({}),
+    response: object({ retried: integer(), skipped: integer() }),
+  },
+}
+
+export const queueRoutes: Record<`POST ${string}`, Operation & WriteRoute> = {}
+for (const key of Object.keys(operations) as Key[]) queueRoutes[key] = { ...operations[key], ...queueHandlers[key] }

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { WritePath } from '../server.ts'
+import { queueHandlers } from '../writes/queue-routes.ts'
+import { RouteTable } from './table.ts'
+
+test('every queue route is found before the table is loaded', () => {
+  for (const key of Object.keys(queueHandlers)) {
+    const { found } = new RouteTable(true).at('POST', key.slice('POST '.length).replace(':name', 'a%2Fb')) as WritePath
+    assert.deepEqual([found?.key, found?.kind, found?.params], [key, 'queue', { name: 'a%2Fb' }])
+  }
+})
+
+test('the name in a write stays encoded until the client is authenticated, and is not empty', async () => {
+  const table = new RouteTable(true)
+  for (const name of ['a%2Fb', '%FF', '%', '%2525', 'a#b', 'x'.repeat(10_000)])
+    assert.equal((await table.at('DELETE', `/api/v1/groups/${name}`))?.found?.params['name'], name)
+  assert.equal(await table.at('DELETE', '/api/v1/groups/'), null)
+  assert.equal(await table.at('DELETE', '/api/v1/%67roups/a'), null)
+})
+
+test('the name in a read is decoded once', async () => {
+  const router = await new RouteTable(false).load()
+  const found = router.findRead('/api/v1/groups/a%2F%2525?limit=1')
+  assert.ok(found !== null && found !== 'malformed')
+  assert.deepEqual([found.params.name, found.query['limit']], ['a/%25', '1'])
+  assert.equal(router.findRead('/api/v1/groups/%FF'), 'malformed')
+})

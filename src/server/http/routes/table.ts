@@ -1,0 +1,58 @@
+/**
+ * Finds the route of a request that may change something. The routes of queues are known from the start, so that producers and
+ * workers never wait for code to load. The others are loaded by the first request that could be for one.
+ */
+import type { WriteRoute } from '../route.ts'
+import type { Router } from '../router.ts'
+import type { WritePath, WritePaths } from '../server.ts'
+import { queueHandlers } from '../writes/queue-routes.ts'
+
+export class RouteTable implements WritePaths {
+  readonly #hasConsole: boolean
+  /** Null until the routes are loaded. */
+  #router: Router | null = null
+
+  constructor(hasConsole: boolean) {
+    this.#hasConsole = hasConsole
+  }
+
+  /** After a failure, the next call tries again. */
+  async load(): Promise<Router> {
+    const [{ Router }, { loadRoutes }] = await Promise.all([import('../router.ts'), import('./all.ts')])
+    const routes = await loadRoutes(this.#hasConsole)
+    this.#router ??= new Router(routes)
+    return this.#router
+  }
+
+  at(method: string, path: string): WritePath | null | Promise<WritePath | null> {
+    if (!path.startsWith('/api/v1/')) return null
+    const queuePath = queuePathAt(path)
+    if (queuePath !== null && method === 'POST') return queuePath
+    if (queuePath === null && isReading(method)) return null
+    if (this.#router !== null) return writePathAt(this.#router, method, path)
+    return this.load().then(router => writePathAt(router, method, path))
+  }
+}
+
+const isReading = (method: string) => method === 'GET' || method === 'HEAD'
+
+const queueRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries(queueHandlers))
+
+/** The paths of all queue routes have this one form, so finding them needs no router. */
+function queuePathAt(path: string): WritePath | null {
+  const [, collection, name, verb] = /^\/api\/v1\/(\w+)\/([^/]+)\/(\w+)$/.exec(path) ?? []
+  const key = `POST /api/v1/${collection}/:name/${verb}`
+  const route = queueRoutes.get(key)
+  return route === undefined ? null : { allow: 'POST, OPTIONS', found: { route, key, params: { name }, kind: 'queue' } }
+}
+
+function writePathAt(router: Router, method: string, path: string): WritePath | null {
+  const writes = router.writesAt(path)
+  const isRead = router.hasReadAt(path)
+  if (writes.size === 0 || (isRead && isReading(method))) return null
+  const allow = [...(isRead ? ['GET', 'HEAD'] : []), ...writes.keys(), 'OPTIONS'].join(', ')
+  const found = writes.get(method)
+  if (found === undefined) return { allow, found: null }
+  const isPreview = found.route.action === null || found.route.isAboutSession
+  return { allow, found: { ...found, kind: isPreview ? 'preview' : 'change' } }
+}

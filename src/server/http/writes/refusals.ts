@@ -1,0 +1,26 @@
+/** Turns the gateway's refusals into the responses of the routes that change something. */
+import type { Refused } from '../../../broker/gateway/outcomes.ts'
+import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
+import { type Problem, type ProblemCode, problem, problemStatus } from '../problem.ts'
+import type { Reply } from '../route.ts'
+
+const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string]>> = {
+  invalid: ['BAD_REQUEST', 'see docs/queues.md'],
+  denied: ['NOT_ALLOWED', 'docs/queues.md lists the ACLs that it needs'],
+  unknownTopic: ['UNKNOWN_TOPIC', '/api/v1/topics lists the topics'],
+  tooLarge: ['RECORD_TOO_LARGE', 'send a smaller record, or raise max.message.bytes of the topic'],
+  lockLost: ['LOCK_LOST', 'the record may be delivered again'],
+  unavailable: ['UNAVAILABLE', 'try again, at any node'],
+  failed: ['FAILED', "see the broker's log"],
+}
+
+export function problemOf({ error, message }: Refused): Problem {
+  const [code, hint] = problems[kindOfRefusal(error)]
+  return problem(code, code === 'UNAVAILABLE' ? message.replace(/; try again\.$/, '.') : message, hint)
+}
+
+/** `more` has the outcome of each record, where some have succeeded. */
+export function refusedReply(refused: Refused, more: object = {}): Reply {
+  const refusal = problemOf(refused)
+  return { status: problemStatus[refusal.code], body: { ...refusal, ...more } }
+}
