@@ -9,7 +9,13 @@ export const forwardingMutants = [
     ...withMoves,
     name: 'a producer is told that the coordinator of its transaction has moved',
     kinds: ['produce error'],
-    edits: [{ file: 'src/broker/relay/routes.ts', find: 'moved.has(errorOf(response))', replace: 'false' }],
+    edits: [
+      {
+        file: 'src/broker/relay/routes.ts',
+        find: 'coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE))',
+        replace: 'false',
+      },
+    ],
   },
   {
     ...withFaults,
